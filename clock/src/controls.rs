@@ -5,6 +5,12 @@
 //!
 //! Switches are per thread, since a simulated cluster lives on one thread. They exist in debug builds only. In a release build [`off`] is the constant
 //! `false`, nothing could set a switch, and the branches that ask vanish.
+//!
+//! [`Control`] is released and exhaustive, so it gets no further variants. New switches are variants of [`Mechanism`].
+
+mod mechanism;
+
+pub use mechanism::Mechanism;
 
 /// A mechanism that can be taken out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -104,13 +110,13 @@ pub enum Control {
     PeriodLocks,
     /// A parent that moves out of a partition is deleted for the foreign keys to that partition. Off: it counts as unchanged.
     PartitionExits,
-    /// X1: a table begins to record `xmin` only when its open writers have ended. Off: at once.
+    /// XM1: a table begins to record `xmin` only when its open writers have ended. Off: at once.
     XminWaitsForWriters,
     /// A row's `ctid` changes with its values. Off: it is the key alone.
     CtidChecksum,
     /// A transaction restarts inside the server only if the retry repeats all that it has read. Off: the reads of a routine's cursor do not count.
     RestartReads,
-    /// V1: a statement reads only indexes and storage that its snapshot has. Off: a stable function plans with the newest catalog.
+    /// PS1: a statement reads only indexes and storage that its snapshot has. Off: a stable function plans with the newest catalog.
     PlanSnapshot,
     /// W1: a transaction reads the writes that it has spilled. Off: it reads the committed rows.
     SpilledReads,
@@ -130,7 +136,7 @@ pub enum Control {
     AllBuckets,
     /// Each request of a combined message has its own answer. Off: all get that of the first.
     CombinedAnswers,
-    /// L1: a reader takes only the chunks of the value that its row refers to. Off: it takes those of its snapshot.
+    /// LV1: a reader takes only the chunks of the value that its row refers to. Off: it takes those of its snapshot.
     ChunkTags,
     /// X1: a transaction that ended after a snapshot counts as open in it.
     EndedIds,
@@ -211,44 +217,54 @@ impl Control {
 
 #[cfg(debug_assertions)]
 mod switches {
-    use std::cell::Cell;
+    use std::cell::RefCell;
     use std::marker::PhantomData;
 
-    use super::Control;
+    use super::{Control, Mechanism};
 
     thread_local! {
-        static OFF: Cell<u64> = const { Cell::new(0) };
+        static OFF: RefCell<Vec<Mechanism>> = const { RefCell::new(Vec::new()) };
+    }
+
+    pub(super) fn is_off(mechanism: Mechanism) -> bool {
+        // A destructor may ask while its thread ends.
+        OFF.try_with(|off| off.borrow().contains(&mechanism)).unwrap_or(false)
     }
 
     /// Whether a mechanism is switched off on this thread.
     #[inline]
     pub fn off(control: Control) -> bool {
-        OFF.get() & (1 << control as u8) != 0
+        is_off(control.into())
     }
 
     /// Switches mechanisms off on this thread until the guard is dropped.
     pub fn switch_off(controls: &[Control]) -> SwitchedOff {
-        let before = OFF.get();
-        OFF.set(controls.iter().fold(before, |off, control| off | 1 << *control as u8));
+        switch_off_mechanisms(&controls.iter().copied().map(Mechanism::from).collect::<Vec<_>>())
+    }
+
+    /// [`switch_off`] for any mechanisms.
+    pub fn switch_off_mechanisms(mechanisms: &[Mechanism]) -> SwitchedOff {
+        let before = OFF.with_borrow(Vec::clone);
+        OFF.with_borrow_mut(|off| off.extend(mechanisms));
         SwitchedOff { before, _thread: PhantomData }
     }
 
     /// Switches everything on again as it was when dropped. Bound to its thread.
     #[derive(Debug)]
     pub struct SwitchedOff {
-        before: u64,
+        before: Vec<Mechanism>,
         _thread: PhantomData<*const ()>,
     }
 
     impl Drop for SwitchedOff {
         fn drop(&mut self) {
-            OFF.set(self.before);
+            let _ = OFF.try_with(|off| off.replace(std::mem::take(&mut self.before)));
         }
     }
 }
 
 #[cfg(debug_assertions)]
-pub use switches::{SwitchedOff, off, switch_off};
+pub use switches::{SwitchedOff, off, switch_off, switch_off_mechanisms};
 
 /// Whether a mechanism is switched off: never, in a release build.
 #[cfg(not(debug_assertions))]

@@ -27,6 +27,8 @@ mod scenarios;
 mod steady;
 pub mod stop;
 mod task;
+#[doc(hidden)]
+pub mod thresholds;
 mod timestamp;
 pub mod trace;
 

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::client::{Client, Gateways, simulated};
-use meridian_clock::controls::{Control, switch_off};
+use meridian_clock::controls::{Mechanism, switch_off_mechanisms};
 use meridian_txn::api::Kv as _;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
@@ -100,16 +100,17 @@ pub fn passes(script: &str) {
 }
 
 /// Each simulated run has a thread of its own, and the switch ends with that thread.
-pub fn switch_off_for_this_run(control: Control) {
-    std::mem::forget(switch_off(&[control]));
+pub fn switch_off_for_this_run(control: impl Into<Mechanism>) {
+    std::mem::forget(switch_off_mechanisms(&[control.into()]));
 }
 
 /// The script passes, and does not without `control`.
-pub fn needs(control: Control, script: &str) {
+pub fn needs(control: impl Into<Mechanism>, script: &str) {
+    let control = control.into();
     passes(script);
     let script = script.to_owned();
     simulated(async move {
         switch_off_for_this_run(control);
-        assert!(Race::start().await.play(&script).await.is_err(), "passes without {control:?}: {script}");
+        assert!(Race::start().await.play(&script).await.is_err(), "passes without {control}: {script}");
     });
 }

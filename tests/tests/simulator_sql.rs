@@ -69,7 +69,7 @@ fn notifications_arrive_once_and_in_order_or_end_their_listener() {
         let overrides = Overrides { scenarios: Some(vec!["notifications".into()]), faults: Some(faults), ..sql() };
         let is_missed = (2..=12).any(|seed| {
             let (whole, without) = std::thread::scope(|scope| {
-                let plan = Plan::with(seed, Overrides { controls: vec![control], ..overrides.clone() });
+                let plan = Plan::with(seed, Overrides { controls: vec![control.into()], ..overrides.clone() });
                 let without = scope.spawn(move || run(plan, false));
                 (run(Plan::with(seed, overrides.clone()), false), without.join().unwrap())
             });
@@ -129,7 +129,7 @@ fn a_subscription_gets_every_change_once_and_in_order() {
         assert!(report.wrong.is_empty(), "{report}\n  replay: {}", report.plan.replay());
     }
     // Without the rule, a write can commit at a timestamp that the stream has passed. Release builds have no switches.
-    let without = Overrides { controls: vec![Control::ExportedPast], slow: Some(0.3), faults: Some(Vec::new()), ..overrides };
+    let without = Overrides { controls: vec![Control::ExportedPast.into()], slow: Some(0.3), faults: Some(Vec::new()), ..overrides };
     let is_noticed = |seed| run(Plan::with(seed, without.clone()), false).kinds().iter().any(|kind| kind.contains("change_streams"));
     assert!(!cfg!(debug_assertions) || (1..=6).any(is_noticed), "no seed notices that `ExportedPast` is off");
 }

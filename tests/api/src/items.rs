@@ -14,6 +14,9 @@ use crate::source::{ItemId, ModuleId, Target, Visibility, Workspace, has_attribu
 /// `syn` parses and drops nested expressions recursively.
 const STACK_BYTES: usize = 64 << 20;
 
+/// Crates with a module that is public only because other crates of the workspace use it. No release has offered these.
+const INTERNAL_MODULES: [(&str, &str); 1] = [("meridian_clock", "thresholds")];
+
 /// Pairs of a public name and the different name of its definition.
 pub type Renames = BTreeSet<(String, String)>;
 
@@ -37,7 +40,9 @@ impl Api {
         let mut exports: Vec<(&str, String, Target)> = Vec::new();
         for &name in names {
             let root = *workspace.crates.get(name).with_context(|| format!("the workspace has no crate {name}"))?;
-            exports.extend(public_paths(workspace, &[root]).into_iter().map(|(path, target)| (name, path, target)));
+            let is_covered = |path: &str| !INTERNAL_MODULES.contains(&(name, path.split("::").next().unwrap_or_default()));
+            let paths = public_paths(workspace, &[root]).into_iter().filter(|(path, _)| is_covered(path));
+            exports.extend(paths.map(|(path, target)| (name, path, target)));
         }
         let exported = exports.iter().filter_map(|(_, _, target)| if let Target::Item(item) = target { Some(*item) } else { None });
         let implemented = members_of_impls(workspace, &exported.collect());

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
-use meridian_clock::controls::Control;
+use meridian_clock::controls::Mechanism;
 use meridian_tests::sim::{Fault, Level, Overrides, Plan, Report, run, shrink, simulated_millis, watch_panics};
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::FormatTime;
@@ -98,7 +98,7 @@ fn options() -> anyhow::Result<Option<Options>> {
             "--sql" => plan.sql = true,
             "--scenarios" => plan.scenarios = Some(list(&value()?, |word| Some(word.to_owned()))?),
             "--level" => plan.level = Some(Level::named(&value()?).context("--level wants rc, rr or ser")?),
-            "--without" => plan.controls.extend(list(&value()?, Control::named)?),
+            "--without" => plan.controls.extend(list(&value()?, Mechanism::named)?),
             "--help" => return Ok(None),
             other => anyhow::bail!("unknown option {other}\n{HELP}"),
         }

@@ -105,7 +105,7 @@ fn run_here(plan: Plan, keep_trace: bool) -> Report {
     let _ = (panics(), polls::reports_of_this_thread());
     // A release build has no switches.
     #[cfg(debug_assertions)]
-    let _off = meridian_clock::controls::switch_off(&plan.controls);
+    let _off = meridian_clock::controls::switch_off_mechanisms(&plan.controls);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     let runtime = match runtime {
         Ok(runtime) => runtime,

@@ -6,7 +6,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use meridian_clock::controls::Control;
+use meridian_clock::controls::Mechanism;
 use meridian_clock::{Entropy, Rng};
 use rand::Rng as _;
 use rand::seq::IndexedRandom as _;
@@ -251,7 +251,7 @@ pub struct Plan {
     /// How far.
     pub closed_lead: Duration,
     /// Mechanisms that are switched off.
-    pub controls: Vec<Control>,
+    pub controls: Vec<Mechanism>,
     /// What was asked for instead of what the seed says.
     pub overrides: Overrides,
 }
@@ -300,7 +300,7 @@ pub struct Overrides {
     /// Damage that the last audit has to find.
     pub damage: Option<Damage>,
     /// Mechanisms switched off.
-    pub controls: Vec<Control>,
+    pub controls: Vec<Mechanism>,
 }
 
 impl fmt::Display for Overrides {
@@ -364,7 +364,7 @@ impl fmt::Display for Overrides {
         if let Some(level) = self.level {
             write!(f, " --level {}", level.short())?;
         }
-        self.controls.iter().try_for_each(|control| write!(f, " --without {control:?}"))
+        self.controls.iter().try_for_each(|control| write!(f, " --without {control}"))
     }
 }
 

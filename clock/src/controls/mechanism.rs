@@ -1,0 +1,75 @@
+//! The complete list of control switches.
+
+use std::fmt;
+
+use super::Control;
+
+/// A mechanism that can be switched off.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
+pub enum Mechanism {
+    /// One of the released list.
+    Control(Control),
+    /// A child's writer locks the row of a parent that it finds in a secondary index. Off: it locks only the index entry.
+    ParentRowLock,
+    /// An online index build waits for a lock only while it holds no other. Off: it waits with its rows locked.
+    IndexBuildYields,
+    /// The deadlock detector separates an attempt from its session once its outcome is decided. Off: only once its intents are resolved.
+    DecidedAttempts,
+}
+
+impl Mechanism {
+    /// The variants other than [`Mechanism::Control`].
+    const OWN: &[Mechanism] = &[Mechanism::ParentRowLock, Mechanism::IndexBuildYields, Mechanism::DecidedAttempts];
+
+    /// All of them.
+    pub fn all() -> impl Iterator<Item = Mechanism> {
+        Control::ALL.into_iter().map(Mechanism::Control).chain(Self::OWN.iter().copied())
+    }
+
+    /// The mechanism with this name, as `Display` prints it, in any case.
+    pub fn named(name: &str) -> Option<Mechanism> {
+        Self::all().find(|mechanism| mechanism.to_string().eq_ignore_ascii_case(name))
+    }
+
+    /// Whether it is switched off on this thread: never, in a release build.
+    #[inline]
+    pub fn is_off(self) -> bool {
+        #[cfg(debug_assertions)]
+        return super::switches::is_off(self);
+        #[cfg(not(debug_assertions))]
+        false
+    }
+}
+
+impl From<Control> for Mechanism {
+    fn from(control: Control) -> Self {
+        Mechanism::Control(control)
+    }
+}
+
+impl fmt::Display for Mechanism {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Mechanism::Control(control) => write!(f, "{control:?}"),
+            own => write!(f, "{own:?}"),
+        }
+    }
+}
+
+#[cfg(all(test, debug_assertions))]
+mod tests {
+    use super::*;
+    use crate::controls::{off, switch_off_mechanisms};
+
+    #[test]
+    fn each_mechanism_has_its_own_name_and_switch() {
+        assert!(Mechanism::all().count() > 64);
+        for mechanism in Mechanism::all() {
+            assert_eq!(Mechanism::named(&mechanism.to_string().to_lowercase()), Some(mechanism));
+            let _guard = switch_off_mechanisms(&[mechanism]);
+            assert_eq!(Mechanism::all().filter(|other| other.is_off()).collect::<Vec<_>>(), [mechanism]);
+            assert_eq!(off(Control::ReplyRule), mechanism == Control::ReplyRule.into());
+        }
+    }
+}
