@@ -220,8 +220,16 @@ impl Clock {
     /// With the pair of the peer's [`Clock::stamp`] this is exactly the test whether the two intervals share an instant. If they do and the peer's clock
     /// is all the same certainly ahead of this one's reading, by more than half of what this node's bound allows, the answer says by how much: one of the bounds is nearly wrong.
     pub fn observe(&self, reading: Timestamp, peer_error_nanos: u64) -> Result<Option<Duration>, ClockError> {
-        let ClockInterval { earliest, latest } = self.now();
-        let furthest = latest.plus(Duration::from_nanos(peer_error_nanos));
+        let (peer_error, mut now) = (Duration::from_nanos(peer_error_nanos), self.now());
+        if let Some(steady) = &self.inner.steady
+            && reading > now.latest.plus(peer_error)
+        {
+            // A peer on the same host may have seen a step of its clock first.
+            steady.look_now(&*self.inner.source);
+            now = self.now();
+        }
+        let ClockInterval { earliest, latest } = now;
+        let furthest = latest.plus(peer_error);
         if reading > furthest {
             let ahead_micros = u64::try_from(reading.since(latest).as_micros()).unwrap_or(u64::MAX);
             return Err(ClockError::OutOfBounds { reading, latest, ahead_micros });
@@ -352,6 +360,19 @@ mod tests {
         clock.observe(far, 1_000_001).unwrap();
         let after = clock.tick();
         assert!(before < far && far < after);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_peer_that_has_seen_a_step_of_the_shared_clock_first_is_accepted() {
+        let host = Arc::new(SimulatedClock::new(tokio::time::Instant::now(), BASE));
+        let [first, second] = [(); 2].map(|()| Clock::among_peers(host.clone(), None).unwrap());
+        tokio::time::advance(Duration::from_millis(5)).await;
+        second.now();
+        host.set_skew(1_000_000);
+        let (reading, error) = first.stamp();
+        assert!(reading > second.now().latest, "only the first node has seen the step");
+        second.observe(reading, error).unwrap();
+        assert!(second.observe(reading.plus(Duration::from_millis(1)), error).is_err());
     }
 
     #[test]

@@ -96,6 +96,12 @@ impl Steady {
         course.stretch().at(source.monotonic().unwrap_or_default())
     }
 
+    /// Reads the host's clock although that is not due.
+    #[cold]
+    pub fn look_now(&self, source: &dyn PhysicalClock) {
+        self.look(&mut self.course.lock(), source);
+    }
+
     fn look(&self, course: &mut Course, source: &dyn PhysicalClock) {
         let seen = look(source);
         if let Ok(look) = &seen {
