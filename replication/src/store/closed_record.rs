@@ -10,8 +10,9 @@ use meridian_storage::Version;
 use meridian_storage::engine::{Batch, Reader, Space, StorageError};
 use serde::{Deserialize, Serialize};
 
+use super::codec;
 use super::context::Context;
-use super::{codec, layout};
+use super::layout::StoreKey;
 use crate::api::{RangeId, RangeReplica, ReplicaId};
 
 /// An entry is renewed when its range is closed this much further.
@@ -29,12 +30,10 @@ pub(super) struct ClosedAt {
 
 pub(super) type ClosedRecord = BTreeMap<RangeId, ClosedAt>;
 
-fn key() -> bytes::Bytes {
-    layout::hard_state_key(RangeId(0), ReplicaId(3))
-}
-
 pub(super) fn read(reader: &dyn Reader) -> Result<ClosedRecord, StorageError> {
-    reader.get(Space::Log, &key())?.map_or(Ok(ClosedRecord::new()), |bytes| codec::from_bytes(&bytes, "record of closed timestamps"))
+    reader
+        .get(Space::Log, &StoreKey::ClosedTimestamps.key())?
+        .map_or(Ok(ClosedRecord::new()), |bytes| codec::from_bytes(&bytes, "record of closed timestamps"))
 }
 
 /// Adds a new record to `batch` if the stored one is outdated.
@@ -56,7 +55,7 @@ pub(super) fn renew(ctx: &Context, batch: &mut Batch) -> Result<(), StorageError
         record.insert(handle.range_id(), newest.unwrap_or(ClosedAt { replica: handle.replica_id(), index, closed }));
     }
     if is_outdated {
-        batch.put(Space::Log, key(), codec::to_bytes(&record));
+        batch.put(Space::Log, StoreKey::ClosedTimestamps.key(), codec::to_bytes(&record));
     }
     Ok(())
 }

@@ -15,7 +15,7 @@ use tokio::sync::{Notify, oneshot};
 
 use super::codec::corrupt;
 use super::handle::ReplicaHandle;
-use super::layout;
+use super::layout::StoreKey;
 use super::worker::WorkerSender;
 use crate::addressing::AddressPublisher;
 use crate::api::{NodeId, RangeEvents, RangeId, RangeReplica, ReplicaId, SystemKv};
@@ -209,14 +209,9 @@ const ID_BLOCK: u64 = 64;
 /// A simulated flush takes as long as so many syncs of the log.
 const FLUSH_SYNCS: u32 = 4;
 
-pub(crate) fn counter_key() -> Bytes {
-    // Range 0 does not exist; its log holds what must be durable by itself.
-    layout::hard_state_key(RangeId(0), ReplicaId(0))
-}
-
 impl RangeIds {
     pub(crate) fn load(engine: &dyn Engine, node: NodeId, log_writer: LogWriter) -> Result<Self, StorageError> {
-        let next = match engine.get(Space::Log, &counter_key())? {
+        let next = match engine.get(Space::Log, &StoreKey::RangeIdCounter.key())? {
             Some(bytes) => u64::from_be_bytes(bytes.as_ref().try_into().map_err(|_| corrupt("range id counter"))?),
             None => 1,
         };
@@ -230,7 +225,7 @@ impl RangeIds {
             let mut batch = Batch::new();
             let mut value = bytes::BytesMut::new();
             value.put_u64(end);
-            batch.put(Space::Log, counter_key(), value.freeze());
+            batch.put(Space::Log, StoreKey::RangeIdCounter.key(), value.freeze());
             let (done, durable) = oneshot::channel();
             self.log_writer.submit(
                 &batch,

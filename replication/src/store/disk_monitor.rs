@@ -14,10 +14,11 @@ use meridian_storage::{Version, grown};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
+use super::codec;
 use super::context::{Context, on_disk};
 use super::disk_health::{Detector, DiskState, PeerDisk, SAMPLE_INTERVAL, SLOW_SYNC, SLOWDOWN_MIN};
-use super::{codec, layout};
-use crate::api::{NodeId, RangeId, ReplicaId};
+use super::layout::StoreKey;
+use crate::api::NodeId;
 use crate::liveness::LivenessMessage;
 
 /// The cluster version from which nodes exchange reports.
@@ -140,7 +141,7 @@ fn probe(ctx: &Context, in_flight: &Arc<AtomicBool>) {
     // A stalled disk may block the append too, and sampling must go on.
     ctx.tasks.spawn(async move {
         let (mut batch, flag) = (Batch::new(), in_flight.clone());
-        batch.delete(Space::Log, layout::hard_state_key(RangeId(0), ReplicaId(3)));
+        batch.delete(Space::Log, StoreKey::DiskProbe.key());
         if on_disk(|| log_writer.submit(&batch, Box::new(move |_| flag.store(false, Ordering::Relaxed)))).is_err() {
             in_flight.store(false, Ordering::Relaxed);
         }

@@ -1,9 +1,7 @@
 //! Where a store keeps what replicas need, in `Space::Log` and `Space::Meta`.
 //!
 //! ```text
-//!   Log    0 u64 ‖ 0 u64 ‖ 0x00                      counter of range ids given out by this node (there is no range 0)
-//!          0 u64 ‖ 1 u64 ‖ 0x00                      how far promises of this node may reach, if ever beyond the ordinary, in microseconds
-//!          0 u64 ‖ 3 u64 ‖ 0x00                      closed timestamps of all replicas (`closed_record`)
+//!   Log    0 u64 ‖ number u64 ‖ 0x00                 a record of the store itself (`StoreKey`; there is no range 0)
 //!          range u64 ‖ replica u64 ‖ 0x00            hard state (Raft's encoding)
 //!          range u64 ‖ replica u64 ‖ 0x01            truncated: index u64, term u64
 //!          range u64 ‖ replica u64 ‖ 0x02 ‖ index    entry (Raft's encoding), committed u64
@@ -66,14 +64,30 @@ impl StoreIdent {
     }
 }
 
-fn reach_key() -> Bytes {
-    // Range 0 does not exist; its log holds what must be durable by itself.
-    hard_state_key(RangeId(0), ReplicaId(1))
+/// The records of a store that belong to no range. They lie in `Space::Log`, which is durable by itself. The numbers are stored: never reuse one.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum StoreKey {
+    /// The counter of the range ids that this node has given out.
+    RangeIdCounter = 0,
+    /// How far promises of this node may reach, in microseconds, if ever beyond the ordinary.
+    PromiseReach = 1,
+    /// See `time_mark`.
+    TimeMark = 2,
+    /// See `closed_record`.
+    ClosedTimestamps = 3,
+    /// Never written. `disk_monitor` deletes it to cause a sync.
+    DiskProbe = 4,
+}
+
+impl StoreKey {
+    pub(crate) fn key(self) -> Bytes {
+        hard_state_key(RangeId(0), ReplicaId(self as _))
+    }
 }
 
 /// How far promises of this node may reach; zero if they never reached beyond the ordinary.
 pub fn read_reach(reader: &dyn Reader) -> Result<Duration, StorageError> {
-    let Some(bytes) = reader.get(Space::Log, &reach_key())? else { return Ok(Duration::ZERO) };
+    let Some(bytes) = reader.get(Space::Log, &StoreKey::PromiseReach.key())? else { return Ok(Duration::ZERO) };
     let micros = bytes.as_ref().try_into().map(u64::from_be_bytes);
     micros.map(Duration::from_micros).map_err(|_| StorageError::Corruption("the reach of promises is malformed".into()))
 }
@@ -81,7 +95,7 @@ pub fn read_reach(reader: &dyn Reader) -> Result<Duration, StorageError> {
 /// Writes it.
 pub fn put_reach(batch: &mut Batch, reach: Duration) {
     let micros = u64::try_from(reach.as_micros()).unwrap_or(u64::MAX);
-    batch.put(Space::Log, reach_key(), Bytes::copy_from_slice(&micros.to_be_bytes()));
+    batch.put(Space::Log, StoreKey::PromiseReach.key(), Bytes::copy_from_slice(&micros.to_be_bytes()));
 }
 
 /// The descriptor record of an initialised replica.

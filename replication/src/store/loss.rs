@@ -19,7 +19,6 @@ use meridian_storage::engine::{Batch, Reader, Space, StorageError};
 use raft::prelude::HardState;
 
 use super::codec::{self, RaftMessage as _, corrupt};
-use super::context::counter_key;
 use super::layout;
 use crate::api::{RangeDescriptor, RangeId, ReplicaId};
 
@@ -62,11 +61,11 @@ pub fn go_on(engine: &dyn Engine) -> Result<(), StorageError> {
         let term = known.term.max(layout::read_applied(engine, descriptor.id)?.term) + TERMS;
         batch.put(Space::Log, key, HardState { term, vote: 0, ..known }.bytes());
     }
-    let next = match engine.get(Space::Log, &counter_key())? {
+    let next = match engine.get(Space::Log, &layout::StoreKey::RangeIdCounter.key())? {
         Some(bytes) => u64::from_be_bytes(bytes.as_ref().try_into().map_err(|_| corrupt("range id counter"))?),
         None => 1,
     };
-    batch.put(Space::Log, counter_key(), Bytes::copy_from_slice(&(next + RANGE_IDS).to_be_bytes()));
+    batch.put(Space::Log, layout::StoreKey::RangeIdCounter.key(), Bytes::copy_from_slice(&(next + RANGE_IDS).to_be_bytes()));
     layout::put_reach(&mut batch, REACH);
     engine.append(&batch)?;
     engine.sync()

@@ -12,19 +12,13 @@ use raft::prelude::EntryType;
 
 use super::codec::{Payload, corrupt, decode_payload};
 use super::context::{CLOSED_LAG, Context};
-use super::layout;
+use super::layout::{self, StoreKey};
 use super::raft_log::parse_record;
-use crate::api::{RangeId, ReplicaId};
 
 /// Entries at the end of a log in which the newest closed timestamp is looked for.
 const ENTRIES: usize = 32;
 /// Commits may lie so far above the clock.
 const PUSHED: Duration = Duration::from_secs(1);
-
-fn key() -> bytes::Bytes {
-    // Range 0 does not exist; its log holds what must be durable by itself.
-    layout::hard_state_key(RangeId(0), ReplicaId(2))
-}
 
 /// What the store in `engine` remembers; `None` if it is new. A store that a version without marks has used last knows it from its newest closed timestamps.
 pub fn time_mark(engine: &dyn Engine) -> Result<Option<Mark>, StorageError> {
@@ -32,7 +26,7 @@ pub fn time_mark(engine: &dyn Engine) -> Result<Option<Mark>, StorageError> {
         return Ok(None);
     }
     let closed = newest_closed(engine)?;
-    if let Some(bytes) = engine.get(Space::Log, &key())? {
+    if let Some(bytes) = engine.get(Space::Log, &StoreKey::TimeMark.key())? {
         let mark = Mark::from_bytes(&bytes).ok_or_else(|| corrupt("the mark of the node's time is malformed"))?;
         if !mark.is_outdated(closed) {
             return Ok(Some(mark));
@@ -79,7 +73,7 @@ fn newest_closed(engine: &dyn Engine) -> Result<Timestamp, StorageError> {
 
 fn batch(mark: &Mark) -> Batch {
     let mut batch = Batch::new();
-    batch.put(Space::Log, key(), mark.to_bytes().to_vec());
+    batch.put(Space::Log, StoreKey::TimeMark.key(), mark.to_bytes().to_vec());
     batch
 }
 
@@ -121,6 +115,7 @@ mod tests {
     use super::super::codec::{RaftMessage, encode_command};
     use super::*;
     use crate::api::{Command, NodeId, RequestId};
+    use crate::api::{RangeId, ReplicaId};
     use crate::store::Store;
 
     #[test]

@@ -68,3 +68,16 @@ async fn a_slow_leader_stays_when_the_quorum_needs_it() {
     assert!(world.store(2).has_impaired_disk(NodeId(1)));
     assert_eq!(world.leaseholder(TABLES).unwrap().1.term, term);
 }
+
+#[tokio::test(start_paused = true)]
+async fn probes_of_a_slow_disk_leave_the_record_of_closed_timestamps() {
+    let world = monitored(4).await;
+    world.run(10 * SECOND).await;
+    set_sync_time(&world, 3, 400 * MS);
+    for _ in 0..60 {
+        world.run(100 * MS).await;
+        for (id, node) in &world.nodes {
+            assert!(crate::store::closed_record::read(&*node.engine).unwrap().contains_key(&TABLES), "{id} has no record");
+        }
+    }
+}
