@@ -3,6 +3,9 @@
 //! A cast to a type with a modifier is two steps, as in PostgreSQL: the conversion, then [`apply_typmod`], which cuts or rounds
 //! in an explicit cast and refuses (`22001`, `22003`) in an assignment.
 
+#[cfg(test)]
+mod tests;
+
 use std::cell::Cell;
 use std::sync::Arc;
 
@@ -365,10 +368,11 @@ fn convert(value: Datum, from: DataType, to: DataType, io: &Io<'_>) -> Result<Da
         }
         Datum::Text(ref s) => match to {
             DataType::CHAR_INTERNAL | DataType::NAME => parse_with(to, NO_TYPMOD, trimmed_if_bpchar(s, from), io)?,
-            DataType::REGCLASS => parse_with(to, NO_TYPMOD, s, io)?,
+            DataType::REGCLASS | DataType::XML => parse_with(to, NO_TYPMOD, s, io)?,
             // `bpchar` loses its padding on the way to `text`.
             DataType::TEXT | DataType::VARCHAR => Datum::text(trimmed_if_bpchar(s, from)),
-            _ => value,
+            DataType::BPCHAR => value,
+            _ => unconverted(value, from, to)?,
         },
         Datum::Jsonb(j) => jsonb_to(&j, to)?,
         Datum::Date(d) if to == DataType::TIMESTAMP => Datum::Timestamp(datetime::date_to_timestamp(d)?),
@@ -384,7 +388,7 @@ fn convert(value: Datum, from: DataType, to: DataType, io: &Io<'_>) -> Result<Da
             DataType::DATE => Datum::Date(datetime::timestamp_to_date(t)?),
             DataType::TIME => timestamp_to_time(t),
             DataType::TIMESTAMPTZ => Datum::TimestampTz(datetime::timestamp_to_timestamptz(t, zone)?),
-            _ => value,
+            _ => unconverted(value, from, to)?,
         },
         Datum::TimestampTz(t) => match to {
             DataType::DATE => Datum::Date(datetime::timestamp_to_date(datetime::timestamptz_to_timestamp(t, zone)?)?),
@@ -395,12 +399,17 @@ fn convert(value: Datum, from: DataType, to: DataType, io: &Io<'_>) -> Result<Da
                 Datum::TimeTz(local.rem_euclid(datetime::MICROS_PER_DAY), ((t - local) / 1_000_000) as i32)
             }
             DataType::TIMESTAMP => Datum::Timestamp(datetime::timestamptz_to_timestamp(t, zone)?),
-            _ => value,
+            _ => unconverted(value, from, to)?,
         },
         Datum::Json(ref s) if to == DataType::JSONB => Datum::Jsonb(Arc::new(json::parse(s)?)),
         Datum::Range(range) if to.is_multirange() => Datum::Multirange(Arc::new(Multirange::new(to, vec![Arc::unwrap_or_clone(range)])?)),
-        other => other,
+        other => unconverted(other, from, to)?,
     })
+}
+
+/// Only a cast that applies a modifier leaves its value as it is. Stored under another type, the value could not be read again.
+fn unconverted(value: Datum, from: DataType, to: DataType) -> Result<Datum> {
+    if from.base() == to.base() { Ok(value) } else { Err(no_conversion(&from.name(), to)) }
 }
 
 fn timestamp_to_time(t: i64) -> Datum {

@@ -162,6 +162,12 @@ pub fn neutral_session() -> &'static SessionView {
 
 /// A value stored in text form (`missing_value`).
 pub fn from_text(text: &str, ty: DataType, typmod: i32) -> Result<Datum> {
+    // No input yields `xml`, but the casts of earlier releases stored texts as that.
+    let ty = match ty.stored() {
+        DataType::XML => DataType::TEXT,
+        array if array.element() == Some(DataType::XML) => DataType::TEXT_ARRAY,
+        _ => ty,
+    };
     crate::types::parse_text(ty, typmod, text, neutral_session())
 }
 

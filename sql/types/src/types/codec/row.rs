@@ -71,7 +71,8 @@ pub fn decode_column(ty: DataType, value: ColumnValue<'_>) -> Result<Datum> {
             DataType::BYTEA => Datum::Bytea(b.into()),
             DataType::JSON => Datum::Json(text(b)?),
             DataType::UUID => Datum::Uuid(Arc::new(b.try_into().map_err(|_| corrupt("uuid"))?)),
-            DataType::ACLITEM | DataType::PG_NODE_TREE => Datum::Text(text(b)?),
+            // No input yields `xml`, but the casts of earlier releases stored texts as that.
+            DataType::ACLITEM | DataType::PG_NODE_TREE | DataType::XML => Datum::Text(text(b)?),
             _ if ty.is_string() => Datum::Text(text(b)?),
             _ if ty.is_enum() => Datum::Enum(ty, Position::from_bytes(b).ok_or_else(|| corrupt("the position of a label"))?),
             _ if ty.is_domain() => return decode_column(ty.base(), value),
