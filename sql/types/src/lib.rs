@@ -3,6 +3,7 @@
 //! ```text
 //!   error          one error type with SQLSTATE, detail, hint, position
 //!   cancel         ends statements: a token that is asked wherever something may take long
+//!   keywords       PostgreSQL's keywords, and the quoting of identifiers
 //!   regexp         PostgreSQL's regular expressions
 //!   types          DataType, Datum: values, text and binary forms, casts, comparison, key and row codecs; what those ask of the session
 //!   encoding       character encodings of clients
@@ -13,6 +14,7 @@
 pub mod cancel;
 pub mod encoding;
 pub mod error;
+pub mod keywords;
 pub mod privileges;
 pub mod regexp;
 pub mod types;

@@ -3,6 +3,8 @@
 use sha2::Digest;
 use unicode_normalization::UnicodeNormalization;
 
+pub use meridian_sql_types::keywords::quote_identifier as quote_ident;
+
 use super::args::{Entry, array, boolean, bytes, err, i4, i8, invalid, one_dimension, s, text, txt};
 use super::{EvalContext, FunctionBody, TypedFn};
 use crate::cancel::Steps;
@@ -16,17 +18,6 @@ const STRING_HEADER_BYTES: usize = 16;
 /// A typed entry.
 pub(super) const fn t(key: &'static str, body: TypedFn) -> Entry {
     (key, FunctionBody::Typed(body))
-}
-
-/// PostgreSQL 15's key words that an identifier must be quoted to be.
-const QUOTED_KEYWORDS: &str = " all analyse analyze and any array as asc asymmetric authorization between bigint binary bit boolean both case cast char character check coalesce collate collation column concurrently constraint create cross current_catalog current_date current_role current_schema current_time current_timestamp current_user dec decimal default deferrable desc distinct do else end except exists extract false fetch float for foreign freeze from full grant greatest group grouping having ilike in initially inner inout int integer intersect interval into is isnull join lateral leading least left like limit localtime localtimestamp national natural nchar none normalize not notnull null nullif numeric offset on only or order out outer overlaps overlay placing position precision primary real references returning right row select session_user setof similar smallint some substring symmetric table tablesample then time timestamp to trailing treat trim true union unique user using values varchar variadic verbose when where window with xmlattributes xmlconcat xmlelement xmlexists xmlforest xmlnamespaces xmlparse xmlpi xmlroot xmlserialize xmltable ";
-
-/// `quote_ident`: as it is where it may be, in double quotes where it must be.
-pub fn quote_ident(name: &str) -> String {
-    let plain = name.bytes().next().is_some_and(|b| b.is_ascii_lowercase() || b == b'_')
-        && name.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'_')
-        && !QUOTED_KEYWORDS.contains(&format!(" {name} "));
-    if plain { name.to_owned() } else { format!("\"{}\"", name.replace('"', "\"\"")) }
 }
 
 /// `quote_literal`: in single quotes, as an escape string if there is a backslash.

@@ -8,6 +8,7 @@ pub use crate::catalog::names::object_name;
 use crate::catalog::partition;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::Persistence;
+pub use crate::functions::quote_ident as quote;
 
 /// The parts of a name; the front has folded them already.
 pub fn parts(name: &ast::ObjectName) -> Result<Vec<String>> {
@@ -173,12 +174,4 @@ impl DdlRun<'_> {
         }
         unreachable!("there are more names than objects")
     }
-}
-
-/// An identifier as SQL text.
-pub fn quote(name: &str) -> String {
-    let plain = name.starts_with(|c: char| c.is_ascii_lowercase() || c == '_')
-        && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_' || c == '$')
-        && !sqlparser::keywords::ALL_KEYWORDS.contains(&name.to_ascii_uppercase().as_str());
-    if plain { name.to_owned() } else { format!("\"{}\"", name.replace('"', "\"\"")) }
 }

@@ -16,10 +16,10 @@ use sqlparser::ast::{self, Ident, ObjectNamePart, TableFactor};
 use super::DdlRun;
 use super::alter::not_a_table;
 use super::constraint::{constraint_names, undefined_constraint};
-use super::names::quote;
 use crate::catalog::descriptor::*;
 use crate::catalog::names::columns_used;
 use crate::catalog::partition::each_part;
+use crate::catalog::pinned::identifier;
 use crate::catalog::uses;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::Statement;
@@ -219,10 +219,6 @@ pub(super) fn stored_query(relation: &mut RelationDescriptor) -> Option<&mut Str
 /// Whether an expression's text names a column.
 pub(super) fn names_column(text: &str, table: &TableDescriptor, column: u32) -> bool {
     columns_used(text, &table.columns).contains(&column)
-}
-
-fn identifier(name: &str) -> Ident {
-    if quote(name) == name { Ident::new(name) } else { Ident::with_quote('"', name) }
 }
 
 /// An expression of a table, of which a column has got another name.

@@ -25,7 +25,7 @@ pub mod statement;
 mod tokens;
 pub mod variables;
 
-pub use settings::quote_identifier;
+pub use meridian_sql_types::keywords::quote_identifier;
 pub use statement::*;
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};

@@ -6,6 +6,7 @@ use super::schema::show_regions;
 use super::statement::*;
 use super::tokens::Reader;
 use crate::error::{Result, SqlError, SqlState};
+use crate::grammar::keywords::quote_identifier;
 
 /// Transaction modes, separated by commas or nothing.
 pub(super) fn modes(r: &mut Reader<'_>, may_be_empty: bool) -> Result<TransactionModes> {
@@ -98,13 +99,6 @@ fn set_value(r: &mut Reader<'_>) -> Result<(String, String)> {
             Ok((text.clone(), quote_identifier(&text)))
         }
     }
-}
-
-/// Quotes an identifier where it needs it (PostgreSQL's `quote_identifier`, without the reserved words).
-pub fn quote_identifier(name: &str) -> String {
-    let plain = name.starts_with(|c: char| c.is_ascii_lowercase() || c == '_')
-        && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_');
-    if plain { name.to_owned() } else { format!("\"{}\"", name.replace('"', "\"\"")) }
 }
 
 pub(super) fn set(r: &mut Reader<'_>) -> Result<Statement> {

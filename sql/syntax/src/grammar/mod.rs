@@ -27,7 +27,6 @@ mod clone;
 mod dml;
 mod expr;
 mod from;
-pub(crate) mod keywords;
 pub mod lexer;
 pub mod literals;
 mod merge;
@@ -50,6 +49,7 @@ pub use clone::CloneTree;
 pub use parser::Parser;
 pub use source::Source;
 
+pub(crate) use meridian_sql_types::keywords;
 use sqlparser::ast::Statement;
 
 use crate::error::{Result, SqlError, SqlState};

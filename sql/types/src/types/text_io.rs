@@ -12,6 +12,7 @@ use super::own::{self, OwnKind};
 use super::release::Release;
 use super::{DataType, Datum, Jsonb, Numeric, array, bytes, datetime, enums, float, interval, json, limits, other, range, record};
 use crate::error::{Result, SqlError, SqlState};
+use crate::keywords::quote_identifier;
 use crate::types::context::{CatalogLookup, EvalContext, SessionView};
 
 /// What text input and output depend on.
@@ -435,10 +436,4 @@ fn write_reg(out: &mut String, ty: DataType, oid: u32, io: &Io<'_>) {
         Some(name) => out.push_str(&name),
         None => write_display(out, oid),
     }
-}
-
-/// An identifier, in quotes if it is not plain lower case (keywords are not looked at).
-fn quote_identifier(name: &str) -> String {
-    let plain = name.bytes().enumerate().all(|(i, b)| b.is_ascii_lowercase() || b == b'_' || (i > 0 && b.is_ascii_digit()));
-    if plain && !name.is_empty() { name.to_owned() } else { format!("\"{}\"", name.replace('"', "\"\"")) }
 }

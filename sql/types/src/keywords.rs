@@ -52,7 +52,7 @@ fn is_in(list: &[&str], word: &str) -> bool {
 }
 
 /// The class of an unquoted word in lower case.
-pub(crate) fn class(word: &str) -> Class {
+pub fn class(word: &str) -> Class {
     if is_in(RESERVED, word) {
         Class::Reserved
     } else if is_in(COLUMN, word) {
@@ -65,13 +65,26 @@ pub(crate) fn class(word: &str) -> Class {
 }
 
 /// Whether the word labels an output column only after AS.
-pub(crate) fn needs_as(word: &str) -> bool {
+pub fn needs_as(word: &str) -> bool {
     is_in(NEED_AS, word)
+}
+
+/// An identifier as SQL text, in double quotes where PostgreSQL's `quote_ident` has them.
+pub fn quote_identifier(name: &str) -> String {
+    let is_word = name.starts_with(|c: char| c.is_ascii_lowercase() || c == '_')
+        && name.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'_');
+    if is_word && class(name) == Class::Free { name.to_owned() } else { format!("\"{}\"", name.replace('"', "\"\"")) }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn keywords_and_other_characters_are_quoted() {
+        let quoted = ["zone", "_a1", "analyse", "left", "values", "A", "1a", "a$", "a\"b", ""].map(quote_identifier).join(" ");
+        assert_eq!(quoted, r#"zone _a1 "analyse" "left" "values" "A" "1a" "a$" "a""b" """#);
+    }
 
     #[test]
     fn lists_are_sorted() {
