@@ -166,3 +166,44 @@ fn parameters_that_cannot_work_are_refused() {
         }
     });
 }
+
+#[test]
+fn rows_get_the_interval_of_the_table_whose_job_deletes_them() {
+    let ttl = |interval: &str| format!("(ttl_expire_after = '{interval}', {EACH_MINUTE})");
+    let (day, second) = (ttl("1 day"), ttl("1 second"));
+    let partitioned = "create table t (id int primary key, n int) partition by range (id)";
+    let attach = "alter table t attach partition part default";
+    let inherited =
+        format!("create table base (id int, n int) with {}; create table t (primary key (id)) inherits (base) with {day}", ttl("1 hour"));
+    // The table `t` has an interval of a day. Rows are written through the second name.
+    let cases = [
+        (format!("{partitioned} with {day}; create table part (like t); {attach}"), "part"),
+        (format!("{partitioned} with {second}; create table part (like t including defaults); alter table t set {day}; {attach}"), "part"),
+        (format!("{inherited}; alter table base set {second}"), "t"),
+        (format!("{inherited}; alter table base reset (ttl)"), "t"),
+    ];
+    simulated(async move {
+        for (schema, written) in cases {
+            let (_gateways, mut client) = cluster(1).await;
+            client.all(&schema).await;
+            client.all("insert into t (id, n, crdb_internal_expiration) select g, 0, now() + '1 min' from generate_series(1, 4) g").await;
+            client.all(&format!("update {written} set n = 1 where id = 1; insert into {written} (id) values (5)")).await;
+            client.all(&format!("insert into {written} (id) values (2) on conflict (id) do update set n = 1")).await;
+            client.all(&format!("merge into {written} using (select 3 k) s on id = k when matched then update set n = 1")).await;
+            sleep(3 * MINUTE).await;
+            assert_eq!(column(&mut client, "select id from t order by id").await, ["1", "2", "3", "5"], "{schema}");
+        }
+    });
+}
+
+#[test]
+fn an_update_renews_a_row_although_the_default_was_dropped() {
+    simulated(async {
+        let (_gateways, mut client) = cluster(0).await;
+        client
+            .all("create table t (id int primary key, n int) with (ttl_expire_after = '1 day'); insert into t values (1, 0, now())")
+            .await;
+        client.all("alter table t alter crdb_internal_expiration drop default; update t set n = 1").await;
+        assert_eq!(column(&mut client, "select crdb_internal_expiration > now() + '23 hours' from t").await, ["t"]);
+    });
+}

@@ -3,6 +3,7 @@
 use meridian_storage::Version;
 
 use super::descriptor::RelationDescriptor;
+use crate::functions::quote_literal;
 
 /// The cluster version from which tables may have these parameters.
 pub const SINCE: Version = Version::SPILLED_WRITES;
@@ -35,6 +36,11 @@ pub fn is_parameter(name: &str) -> bool {
 /// The value of one of a relation's storage parameters.
 pub fn parameter<'r>(relation: &'r RelationDescriptor, name: &str) -> Option<&'r str> {
     relation.options.iter().find(|option| option.0 == name).map(|option| option.1.as_str())
+}
+
+/// The expression that gives [`COLUMN`] its value in a table with [`EXPIRE_AFTER`].
+pub fn renewal(relation: &RelationDescriptor) -> Option<String> {
+    parameter(relation, EXPIRE_AFTER).map(|interval| format!("now() + {}::interval", quote_literal(interval)))
 }
 
 /// A table's parameters, with the defaults of those that it lacks.

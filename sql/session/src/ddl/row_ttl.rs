@@ -1,6 +1,6 @@
 //! Checks the parameters of row TTL ([`crate::catalog::row_ttl`]) at the end of each statement, and keeps the column of `ttl_expire_after` in step with them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
 use croner::Cron;
 
@@ -11,7 +11,6 @@ use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{Ddl, Statement};
 use crate::front::{parse_expression, parse_one};
-use crate::functions::quote_literal;
 use crate::types::{DataType, NO_TYPMOD};
 
 fn invalid(message: String) -> SqlError {
@@ -44,7 +43,8 @@ impl DdlRun<'_> {
             }
             let (was, is) = (old(id).and_then(|old| parameter(old, EXPIRE_AFTER)), parameter(&relation, EXPIRE_AFTER));
             if was != is {
-                Box::pin(self.change_expiration_column(&relation, is)).await?;
+                Box::pin(self.change_expiration_column(&relation)).await?;
+                Box::pin(self.restore_intervals_of_children(&relation)).await?;
             }
             self.check_expiration(&self.current(id)?)?;
         }
@@ -69,12 +69,26 @@ impl DdlRun<'_> {
         schedule(&ttl.schedule).map(drop)
     }
 
+    /// A change of the column reaches the tables that inherit it. Those with an interval of their own get that back.
+    async fn restore_intervals_of_children(&mut self, parent: &RelationDescriptor) -> Result<()> {
+        // A table comes again after each of its parents, whose changes reach it too.
+        let mut pending = VecDeque::from(parent.heirs.clone());
+        while let Some(id) = pending.pop_front() {
+            let child = self.current(id)?;
+            if parameter(&child, EXPIRE_AFTER).is_some() {
+                self.change_expiration_column(&child).await?;
+            }
+            pending.extend(&child.heirs);
+        }
+        Ok(())
+    }
+
     /// Adds the column, changes its default, or drops it. A column that exists, as in a dump, keeps its values.
-    async fn change_expiration_column(&mut self, relation: &RelationDescriptor, interval: Option<&str>) -> Result<()> {
+    async fn change_expiration_column(&mut self, relation: &RelationDescriptor) -> Result<()> {
         let exists = relation.table().is_some_and(|table| table.column_named(COLUMN).is_some());
-        let action = match interval.map(|interval| format!("DEFAULT now() + {}::interval", quote_literal(interval))) {
-            Some(default) if exists => format!("ALTER COLUMN {COLUMN} SET {default}"),
-            Some(default) => format!("ADD COLUMN {COLUMN} timestamptz NOT NULL {default}"),
+        let action = match row_ttl::renewal(relation) {
+            Some(default) if exists => format!("ALTER COLUMN {COLUMN} SET DEFAULT {default}"),
+            Some(default) => format!("ADD COLUMN {COLUMN} timestamptz NOT NULL DEFAULT {default}"),
             None => format!("DROP COLUMN IF EXISTS {COLUMN}"),
         };
         let parsed = parse_one(&format!("ALTER TABLE t {action}"))?.map(|parsed| parsed.statement);

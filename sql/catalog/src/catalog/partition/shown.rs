@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::{bounds, division, has_index, unlead, unlead_table};
 use crate::catalog::descriptor::*;
 use crate::catalog::names::object_name;
+use crate::catalog::row_ttl;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::types::references::is_printed_by_settings;
 use crate::deparse::string_constant;
@@ -92,8 +93,10 @@ pub fn with_rows(catalog: &CatalogSnapshot, relation: &Arc<RelationDescriptor>) 
     let (Some(of), RelationKind::View(own)) = (&relation.partition, &relation.kind) else { return relation.clone() };
     let Some(table) = catalog.relations.get(&of.table) else { return relation.clone() };
     let mut through = table.as_ref().clone();
+    // The table's job deletes the rows of all partitions, so its interval decides when they expire.
+    let expires = row_ttl::parameter(table, row_ttl::EXPIRE_AFTER).is_some();
     if let RelationKind::Table(table) = &mut through.kind {
-        for column in &mut table.columns {
+        for column in table.columns.iter_mut().filter(|column| !expires || column.name != row_ttl::COLUMN) {
             if let Some(own) = own.columns.iter().find(|c| c.id == column.id) {
                 (column.default, column.identity) = (own.default.clone(), own.identity);
             }

@@ -425,7 +425,7 @@ impl Binder<'_> {
         self.scopes.pop();
         let ConflictUpdate { mut assignments, predicate } = result?;
         self.asked.written(named.place, Privileges::UPDATE, assignments.iter().map(|(column, _)| *column));
-        relation.table().map_or(Ok(()), |stored| self.renew_expiration(stored, &mut assignments))?;
+        self.renew_expiration(relation, &mut assignments)?;
         let around = self.asked.in_name_of(named.by);
         let assigned: Vec<u32> = assignments.iter().map(|(id, _)| *id).collect();
         self.lock_targets

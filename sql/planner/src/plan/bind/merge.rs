@@ -283,7 +283,7 @@ impl Binder<'_> {
                 let MergeUpdateKind::Set(list) = &update.kind else { return Err(SqlError::internal("UPDATE without SET")) };
                 let mut values = self.restricted("UPDATE", |b| b.assignments(written.named(), &written.as_updated(table), list, target))?;
                 self.asked.written(written.place, Privileges::UPDATE, values.iter().map(|value| value.0));
-                self.renew_expiration(table, &mut values)?;
+                self.renew_expiration(&written.relation, &mut values)?;
                 MergeAction::Update(values)
             }
             Action::Insert(insert) => MergeAction::Insert(self.restricted("VALUES", |b| b.merge_insert(insert, written, table))?),

@@ -73,7 +73,7 @@ impl Binder<'_> {
             assignments = assign(self)?;
         }
         self.asked.written(written.place, Privileges::UPDATE, assignments.iter().map(|(column, _)| *column));
-        self.renew_expiration(&table, &mut assignments)?;
+        self.renew_expiration(&relation, &mut assignments)?;
         let shown = self.asked.is_read(written.place);
         let target_rel = self.target_rows(target_rel, &written, &target, PolicyCommand::Update, shown)?;
         let (rel, mut others) = joined(target_rel, from, condition);

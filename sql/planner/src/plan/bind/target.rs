@@ -9,6 +9,7 @@ use super::Binder;
 use super::part::Assigned;
 use super::scope::{RelEntry, Scope, ScopeCol, name_span};
 use crate::catalog::descriptor::*;
+use crate::catalog::row_ttl;
 use crate::error::{Result, SqlError, SqlState};
 use crate::grammar::ast_extensions::{AssignmentPath, Step};
 use crate::plan::expr::Expr;
@@ -268,10 +269,14 @@ impl Binder<'_> {
     }
 
     /// Adds the assignment that renews a row's expiration, unless the statement sets that itself. It needs no privilege.
-    pub(super) fn renew_expiration(&mut self, table: &TableDescriptor, assignments: &mut Vec<(u32, Expr)>) -> Result<()> {
-        let is_due = |column: &&ColumnDescriptor| column.default.is_some() && assignments.iter().all(|(id, _)| *id != column.id);
-        if let Some(column) = table.column_named(crate::catalog::row_ttl::COLUMN).filter(is_due) {
-            assignments.push((column.id, self.default_value(column)?));
+    pub(super) fn renew_expiration(&mut self, relation: &RelationDescriptor, assignments: &mut Vec<(u32, Expr)>) -> Result<()> {
+        let is_unassigned = |column: &&ColumnDescriptor| assignments.iter().all(|(id, _)| *id != column.id);
+        let Some(column) = relation.table().and_then(|table| table.column_named(row_ttl::COLUMN)).filter(is_unassigned) else {
+            return Ok(());
+        };
+        // Rows expire also after `DROP DEFAULT`, so updates must renew them then too.
+        if let default @ Some(_) = column.default.clone().or_else(|| row_ttl::renewal(relation)) {
+            assignments.push((column.id, self.default_value(&ColumnDescriptor { default, ..column.clone() })?));
         }
         Ok(())
     }
