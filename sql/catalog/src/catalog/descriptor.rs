@@ -788,6 +788,13 @@ impl TableDescriptor {
     pub fn primary_key(&self) -> Option<&IndexDescriptor> {
         self.all_indexes().find(|i| matches!(i.constraint, Some(ConstraintKind::Primary(_))) && i.only.is_none())
     }
+    /// Removes the constraint of the primary key from its index, and returns the constraint's OID.
+    pub fn take_primary_constraint(&mut self) -> Option<Oid> {
+        let id = self.primary_key()?.id;
+        let index = std::iter::once(&mut self.primary).chain(&mut self.indexes).find(|index| index.id == id)?;
+        let (ConstraintKind::Primary(oid) | ConstraintKind::Unique(oid)) = index.constraint.take()?;
+        Some(oid)
+    }
     /// A column by id.
     pub fn column(&self, id: u32) -> Option<&ColumnDescriptor> {
         self.columns.iter().find(|c| c.id == id)

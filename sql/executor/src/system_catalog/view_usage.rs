@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::Lookup;
 use super::view::View;
 use crate::catalog::changes::CatalogChanges;
-use crate::catalog::descriptor::{ConstraintKind, Oid, RelationKind};
+use crate::catalog::descriptor::{Oid, RelationKind};
 use crate::catalog::routine::Routine;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlState};
@@ -53,7 +53,7 @@ pub fn grouping_keys(view: &View, query: &str, tables: &[Oid]) -> Vec<Oid> {
     let needed = |table: &Oid| {
         let mut relation = view.catalog.relations.get(table)?.as_ref().clone();
         let RelationKind::Table(descriptor) = &mut relation.kind else { return None };
-        let ConstraintKind::Primary(key) = descriptor.primary.constraint.take()? else { return None };
+        let key = descriptor.take_primary_constraint()?;
         let mut without_key = CatalogChanges::new(&view.catalog);
         without_key.put_relation(relation);
         let bound = bind(&Arc::new(without_key.snapshot().clone()), view.database, query);

@@ -376,7 +376,7 @@ impl DdlRun<'_> {
     pub(super) fn drop_primary_viewers(&mut self, table: &RelationDescriptor, cascade: bool, what: &str) -> Result<()> {
         let mut without = table.clone();
         if let RelationKind::Table(table) = &mut without.kind {
-            table.primary.constraint = None;
+            table.take_primary_constraint();
         }
         let viewers = self.viewers(table.id);
         let mut views: Vec<RelationDescriptor> =
@@ -430,7 +430,7 @@ impl DdlRun<'_> {
             return self.drop_keys(other, target, cascade, what, &same);
         };
         // As in PostgreSQL, a key depends on the oldest index that serves it. A key without a column list depends on the primary key.
-        let drops_primary = parent.table().is_some_and(|table| table.primary.oid == dropped);
+        let drops_primary = parent.table().is_some_and(|table| table.primary_key().unwrap_or(&table.primary).oid == dropped);
         let is_older = |index: &IndexDescriptor| index.oid < dropped && index.state == IndexState::Public && index.deferrable.is_none();
         let is_served = |key: &&ForeignKeyDescriptor| {
             let partition = self.catalog().relations.get(&child.referenced_by_key(key)).and_then(|relation| relation.partition.as_ref());

@@ -10,6 +10,7 @@ use sqlparser::tokenizer::Span;
 use super::Binder;
 use super::scope::{RelEntry, RelKind, ScopeCol, SetCall};
 use super::select::{Item, Key, filter};
+use crate::catalog::descriptor::IndexState;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::Volatility;
 use crate::grammar::ast_extensions::ExprNode;
@@ -450,8 +451,8 @@ fn has_grouped_key(entry: &RelEntry, grouping: &Grouping) -> bool {
     let groups: Vec<ColId> =
         grouping.groups.iter().enumerate().filter(|(at, _)| in_all(*at)).filter_map(|(_, group)| column(group)).collect();
     let Some((table, cols)) = entry.table.as_ref().and_then(|(relation, cols)| Some((relation.table()?, cols))) else { return false };
-    let grouped = table.primary.declared().iter().all(|k| cols.iter().any(|c| c.1 == k.column && groups.contains(&c.0)));
-    grouped && table.primary.constraint.is_some() && !table.primary.declared().is_empty()
+    let Some(key) = table.primary_key().filter(|key| key.deferrable.is_none() && key.state == IndexState::Public) else { return false };
+    !key.declared().is_empty() && key.declared().iter().all(|k| cols.iter().any(|c| c.1 == k.column && groups.contains(&c.0)))
 }
 
 /// The column that a group is, if it is a mere column.

@@ -151,8 +151,10 @@ impl DdlRun<'_> {
             for other in table.referenced_by.clone() {
                 self.drop_key_references(other, id, index.oid, &columns, cascade, &what)?;
             }
-            if of_primary {
+            if of_primary || matches!(index.constraint, Some(ConstraintKind::Primary(_))) {
                 self.drop_primary_viewers(&old, cascade, &what)?;
+            }
+            if of_primary {
                 let now = self.current(id)?;
                 return self.without_primary(&now, relation).await;
             }
