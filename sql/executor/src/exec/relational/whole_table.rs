@@ -6,6 +6,7 @@
 
 use std::collections::VecDeque;
 
+use meridian_clock::thresholds::{self, Threshold};
 use meridian_txn::api::Isolation;
 
 use super::basic::mismatch;
@@ -18,13 +19,13 @@ use crate::exec::scan::layout::{IndexLayout, index_of};
 use crate::exec::{Operator, open_node, setting_order, walk};
 use crate::plan::expr::Expr;
 use crate::plan::node::{Derived, Extent, IndexRange, Node, OutputColumn, Plan, Scan};
+use crate::types::DataType;
 
 /// Rows that are read in columns while one is looked up.
 const ROWS_A_LOOKUP: u64 = if cfg!(test) { 4 } else { 32 };
 /// The same where the commit validates what was read.
 const ROWS_A_VALIDATED_LOOKUP: u64 = 2;
-/// Look-ups that are always fine.
-const FEW: u64 = if cfg!(test) { 4 } else { 300 };
+const LOOKUPS_MIN: Threshold<u64> = thresholds::LOOKUPS_MIN.lowered_if(cfg!(test));
 
 /// A look-up join that has turned to the whole table.
 pub struct WholeTable {
@@ -60,12 +61,16 @@ fn whole(lookup: &Scan, rows: u64) -> Result<Option<(Plan, Vec<Expr>)>> {
         return Ok(None);
     }
     let (mut columns, mut keys) = (lookup.columns.clone(), Vec::with_capacity(equal.len()));
-    for part in &layout.keys[..equal.len()] {
+    for (part, bound) in layout.keys.iter().zip(equal) {
         let ordinal = columns.iter().position(|column| *column == part.column).unwrap_or(columns.len());
         if ordinal == columns.len() {
             columns.push(part.column);
         }
-        keys.push(Expr::Column { ordinal, ty: part.ty });
+        let key = part.compared(Expr::Column { ordinal, ty: part.ty });
+        if !have_one_form(key.ty(), bound.ty()) {
+            return Ok(None);
+        }
+        keys.push(key);
     }
     let missing = || SqlError::internal("a table has no such column");
     let output = |id: &u32| {
@@ -87,6 +92,12 @@ fn whole(lookup: &Scan, rows: u64) -> Result<Option<(Plan, Vec<Expr>)>> {
     Ok(Some((Plan { node: Node::Scan(Box::new(scan)), columns: output, rows: rows as f64, cost: 0.0, guarantees: None }, keys)))
 }
 
+/// Whether a join can compare values of these types as they are. An index key may convert its bound, and a join does not.
+fn have_one_form(a: DataType, b: DataType) -> bool {
+    let both = |types: &[DataType]| types.contains(&a) && types.contains(&b);
+    a == b || both(&[DataType::INT2, DataType::INT4, DataType::INT8]) || both(&[DataType::TEXT, DataType::VARCHAR, DataType::NAME])
+}
+
 fn join<'p>(plan: &'p Plan, right: &'p Plan, keys: &'p [Expr]) -> Result<Join<'p>> {
     let Node::LookupJoin { left, kind, lookup, residual } = &plan.node else { return Err(mismatch()) };
     Ok(Join {
@@ -104,7 +115,8 @@ impl WholeTable {
     pub fn is_due(lookup: &Scan, looked_up: u64, cx: &ExecContext<'_>) -> bool {
         let rows = cx.catalog.expected_rows(lookup.table.id).unwrap_or(0);
         let is_validated = cx.pace.isolation == Isolation::Serializable && !cx.autocommit && !cx.read_only;
-        let enough = rows > 0 && looked_up >= (rows / if is_validated { ROWS_A_VALIDATED_LOOKUP } else { ROWS_A_LOOKUP }).max(FEW);
+        let enough =
+            rows > 0 && looked_up >= (rows / if is_validated { ROWS_A_VALIDATED_LOOKUP } else { ROWS_A_LOOKUP }).max(LOOKUPS_MIN.get());
         enough && cx.state.only_reads
     }
 

@@ -29,6 +29,8 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::exec::columns::Builder;
 use crate::exec::columns::column::Kind;
 use crate::exec::value;
+use crate::functions::collation::SORT_KEY;
+use crate::plan::expr::{Expr, FunctionRef};
 use crate::types::{DataType, Datum, codec};
 
 /// The column id of a sort key, which no reader asks for.
@@ -78,9 +80,24 @@ impl KeyPart {
         self.locale.as_ref().is_some_and(|locale| locale.starts_with(sort_keys::FOLDED))
     }
 
+    /// The expression over `column` that a bound on this part equals: the column itself, or its sort key if the key is folded.
+    pub(crate) fn compared(&self, column: Expr) -> Expr {
+        match self.locale.as_deref().and_then(|locale| locale.strip_prefix(sort_keys::FOLDED)) {
+            Some(locale) => folded_key(column, locale),
+            None => column,
+        }
+    }
+
     fn is_exact(&self) -> bool {
         value::key_is_exact(self.ty) && !self.is_folded()
     }
+}
+
+/// The sort key of a text under a nondeterministic collation.
+pub(crate) fn folded_key(text: Expr, locale: &str) -> Expr {
+    let locale = Expr::Const { value: Datum::text(locale), ty: DataType::TEXT };
+    let may_be_equal = Expr::Const { value: Datum::Bool(true), ty: DataType::BOOL };
+    Expr::Call { function: FunctionRef(&SORT_KEY), args: vec![text, locale, may_be_equal], ty: DataType::BYTEA }
 }
 
 /// How entries of one index look.
