@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use meridian_clock::thresholds::BULK_LOAD_ROWS;
 use meridian_txn::api::{Expect, LockStrength};
 use rustc_hash::FxHashSet;
 
@@ -17,7 +18,7 @@ use super::writer::{Entry, TableWriter, UniqueKeys};
 use crate::error::{Result, SqlError};
 use crate::exec::batch::RowBatch;
 use crate::exec::context::{ExecContext, table_of};
-use crate::exec::copy::{BULK_ROWS, BulkWriter};
+use crate::exec::copy::BulkWriter;
 use crate::exec::monitor::{TableAccess, count_written};
 use crate::exec::relational::basic::mismatch;
 use crate::exec::relational::cte;
@@ -80,7 +81,7 @@ impl InsertOperator {
         let (ahead, touched) = (VecDeque::new(), ChangedKeys::default());
         let mut state = State { writer, ordinals, ahead, source_done: false, blind: false, bulk: None, touched };
         if insert.conflict.is_none() && !self.row_by_row {
-            while !state.source_done && state.ahead.iter().map(|batch| batch.len).sum::<usize>() < BULK_ROWS {
+            while !state.source_done && state.ahead.iter().map(|batch| batch.len).sum::<usize>() < BULK_LOAD_ROWS.get() {
                 match self.pull(insert, cx).await? {
                     None => state.source_done = true,
                     Some(batch) => state.ahead.push_back(batch),
@@ -222,6 +223,9 @@ pub(in crate::exec) async fn insert_row(
 fn write_blind(writer: &TableWriter, entry: &Entry, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
     if entry.layout == 0 {
         writer.mark_insert(&entry.key, cx)?;
+    }
+    if entry.unique && !table_of(&writer.relation)?.foreign_keys.is_empty() {
+        fk::note_unchecked_key(&entry.key, cx);
     }
     let expect = if entry.unique { Expect::Absent } else { Expect::AsRead };
     let value = writer.value_to_write(entry.layout, &entry.key, entry.value.clone(), true, cx)?;

@@ -3,11 +3,12 @@
 use std::pin::Pin;
 use std::sync::Arc;
 
+use meridian_clock::thresholds::DIRECT_ACTION_KEYS;
 use meridian_txn::api::{Columns, Get, Isolation, LockStrength, LockWait, Locking};
 
 use super::equality::Equality;
 use super::{
-    BATCH_KEYS, Check, ForeignKey, ParentChange, check_no_children, children, is_check, is_enforced, note_delete, referencing,
+    Check, FOREIGN_KEY_BATCH, ForeignKey, ParentChange, check_no_children, children, is_check, is_enforced, note_delete, referencing,
     still_referenced, values_of,
 };
 use crate::catalog::descriptor::{ColumnDescriptor, ForeignKeyDescriptor, ReferentialAction, RelationDescriptor};
@@ -23,9 +24,6 @@ use crate::exec::trigger::TableInUse;
 use crate::exec::{subquery, value};
 use crate::plan::node::RowChecks;
 use crate::types::{Datum, NO_TYPMOD};
-
-/// So few keys are locked without a look whether anybody refers to them.
-const FEW_KEYS: usize = 64;
 
 /// Runs the actions that these changes call for; checks that they call for are noted.
 ///
@@ -128,7 +126,7 @@ async fn lock_referenced(parent: &RelationDescriptor, key: &ForeignKey, changes:
     keys.sort_unstable();
     let lock = Some(Locking { strength: LockStrength::Update, wait: cx.lock_wait(LockWait::Block(None)) });
     let missing: Vec<_> = keys.iter().filter(|key| cx.txn.lock_strength(key) != Some(LockStrength::Update)).collect();
-    for some in missing.chunks(BATCH_KEYS) {
+    for some in missing.chunks(FOREIGN_KEY_BATCH.get()) {
         cx.get(some.iter().map(|key| Get { key: (*key).clone(), columns: Columns::Existence, lock }).collect()).await?;
     }
     keys.iter().for_each(|key| cx.txn.require_unbroken(key));
@@ -170,8 +168,9 @@ async fn run_key(parent: &RelationDescriptor, key: &ForeignKey, changes: &[&Pare
             None => deleted.push(old),
             Some(new) => {
                 let new = values_of(table, &descriptor.referenced_columns, new);
-                // A key that is equal and looks different is passed on, `-0` as `0`; there is nothing to refuse.
-                let same = if is_check(descriptor.on_update) { value::equal_rows(&old, &new) } else { value::identical_rows(&old, &new) };
+                // A key that is equal and looks different is passed on, `-0` as `0`, and RESTRICT refuses it.
+                let is_no_action = descriptor.on_update == ReferentialAction::NoAction;
+                let same = if is_no_action { value::equal_rows(&old, &new) } else { value::identical_rows(&old, &new) };
                 if !same {
                     updated.push((old, new));
                 }
@@ -204,7 +203,7 @@ async fn apply(
     }
     let child_keys = to_child_types(key, &old, cx)?;
     // Locks find also what was committed a moment ago; of many keys only those are worth one that somebody refers to.
-    let referred = match is_check(action) || child_keys.len() > FEW_KEYS {
+    let referred = match is_check(action) || child_keys.len() > DIRECT_ACTION_KEYS.get() {
         true => children::referred(key, &child_keys, cx).await?,
         false => (0..child_keys.len()).collect(),
     };
@@ -219,6 +218,7 @@ async fn apply(
     let changed = act(key, action, &pick(&child_keys, &referred), new.as_deref().map(|new| pick(new, &referred)), cx).await;
     cx.deferred.triggers.depth -= 1;
     let changed = changed?;
+    cx.state.checks.has_changed_children |= changed;
     if changed && (action == ReferentialAction::SetDefault || new.is_some() && may_round(key)?) {
         // The default, or the rounded new key, may be the very key that goes: then the row still refers to it (PostgreSQL checks this in the same way).
         cx.state.checks.checks.extend(old.into_iter().map(|values| Check::NoChildren { key: key.clone(), values }));
@@ -269,7 +269,7 @@ async fn act(
         children.writer(cx)?.0.triggers.before_statement(event, cx).await?;
     }
     // A BEFORE trigger may change the children of other parents, so those are read after it.
-    let (at_once, mut changed) = (if key.child.triggers.may_change_rows(event) { 1 } else { BATCH_KEYS }, false);
+    let (at_once, mut changed) = (if key.child.triggers.may_change_rows(event) { 1 } else { FOREIGN_KEY_BATCH.get() }, false);
     for (n, keys) in child_keys.chunks(at_once).enumerate() {
         changed |= children.change(keys, new.as_deref().map(|new| &new[n * at_once..][..keys.len()]), cx).await?;
     }

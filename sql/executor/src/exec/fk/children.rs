@@ -3,31 +3,25 @@
 //! Mostly there are none, and [`referred`] finds that out first. An index on the foreign key is read in one go; once that has gone through many more rows
 //! than there are keys, the remaining keys are looked up one by one. Without an index, one scan serves all keys.
 
+use meridian_clock::thresholds::{CHILD_ENTRIES_PER_KEY, CHILD_FILTER_KEYS, CHILD_PAGE_ROWS};
 use meridian_storage::key::{Key, Span, prefix_end};
 use meridian_storage::mvcc::Direction;
 use meridian_txn::api::{Columns, Isolation, LOCK_CHECKS, LockStrength, LockWait, Scan as KvScan};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::equality::Equality;
-use super::{BATCH_KEYS, ForeignKey, values_of};
+use super::{FOREIGN_KEY_BATCH, ForeignKey, values_of};
 use crate::catalog::descriptor::{IndexDescriptor, IndexState, TableDescriptor};
 use crate::catalog::locality::TableLocality;
 use crate::catalog::partition::lineage;
 use crate::error::Result;
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::scan::ScanOperator;
-use crate::exec::scan::layout::IndexLayout;
+use crate::exec::scan::layout::{IndexLayout, KeyPart};
 use crate::exec::{Operator, value};
 use crate::plan::expr::Expr;
 use crate::plan::node::{Derived, IndexRange, Node, OutputColumn, Plan, RowLock, Scan, within_partitions};
 use crate::types::{DataType, Datum};
-
-/// Entries of a page of the child's index.
-const PAGE_ROWS: u64 = 1024;
-/// After this many entries for each key, the remaining keys are looked up one by one.
-const ROWS_A_KEY: usize = 8;
-/// Up to so many keys a scan compares where the rows are.
-const COMPARED_THERE: usize = 64;
 
 /// Positions of those of `keys` (in child types) that some row of the child refers to, ascending.
 pub async fn referred(key: &ForeignKey, keys: &[Vec<Datum>], cx: &mut ExecContext<'_>) -> Result<Vec<usize>> {
@@ -61,10 +55,7 @@ async fn keys_referred_to(key: &ForeignKey, keys: &[Vec<Datum>], cx: &mut ExecCo
             let mut wanted = Vec::with_capacity(keys.len());
             for (at, values) in keys.iter().enumerate() {
                 let mut prefix = layout.prefix.clone();
-                for part in &layout.keys[..leading] {
-                    let place = columns.iter().position(|c| *c == part.column).unwrap_or(0);
-                    part.encode(&values[place], &mut prefix)?;
-                }
+                encode_prefix(&layout.keys[..leading], columns, values, &mut prefix)?;
                 layout.set_bucket(&mut prefix)?;
                 wanted.push((Key::from(prefix), at));
             }
@@ -72,7 +63,7 @@ async fn keys_referred_to(key: &ForeignKey, keys: &[Vec<Datum>], cx: &mut ExecCo
             by_prefix(&wanted, !layout.has_buckets(), cx).await?
         }
         // Without an index all rows are read, whatever is asked for.
-        _ => by_rows(key, &equality, keys, if index.is_some() { BATCH_KEYS } else { keys.len() }, cx).await?,
+        _ => by_rows(key, &equality, keys, if index.is_some() { FOREIGN_KEY_BATCH.get() } else { keys.len() }, cx).await?,
     };
     found.sort_unstable();
     Ok(found)
@@ -89,9 +80,9 @@ async fn by_prefix(wanted: &[(Key, usize)], is_contiguous: bool, cx: &mut ExecCo
     let (mut found, mut at, mut seen) = (Vec::new(), 0, 0);
     let mut rest = (wanted.len() > 1 && is_contiguous).then(|| Span { start: first.clone(), end: prefix_end(last) });
     let in_one_go = rest.is_some();
-    while let Some(span) = rest.take_if(|_| seen <= ROWS_A_KEY * wanted.len()) {
+    while let Some(span) = rest.take_if(|_| seen <= CHILD_ENTRIES_PER_KEY.get() * wanted.len()) {
         cx.cancel.go_on().await?;
-        let page = cx.scan(scan_of(span, PAGE_ROWS)).await?;
+        let page = cx.scan(scan_of(span, CHILD_PAGE_ROWS.get())).await?;
         seen += page.rows.len();
         for (entry, _) in &page.rows {
             while wanted.get(at).is_some_and(|(prefix, _)| *prefix < *entry && !entry.starts_with(prefix)) {
@@ -110,7 +101,7 @@ async fn by_prefix(wanted: &[(Key, usize)], is_contiguous: bool, cx: &mut ExecCo
         (Some(span), _) => &wanted[at.max(wanted.partition_point(|(prefix, _)| prefix_end(prefix) <= span.start))..],
         (None, false) => wanted,
     };
-    for some in left.chunks(BATCH_KEYS) {
+    for some in left.chunks(FOREIGN_KEY_BATCH.get()) {
         cx.cancel.go_on().await?;
         let pages = cx.scan_firsts(some.iter().map(|(prefix, _)| scan_of(Span::prefix(prefix.clone()), 1)).collect()).await?;
         found.extend(some.iter().zip(pages).filter(|(_, page)| !page.rows.is_empty()).map(|((_, number), _)| *number));
@@ -131,7 +122,7 @@ async fn by_rows(
     let mut found = Vec::new();
     for (n, some) in keys.chunks(at_once.max(1)).enumerate() {
         let mut wanted: FxHashMap<&[Datum], usize> = some.iter().enumerate().map(|(at, values)| (&values[..], n * at_once + at)).collect();
-        let plan = scan_plan(key, table, (columns, equality), some, None);
+        let plan = scan_plan(key, table, (columns, equality), some, None)?;
         let Node::Scan(scan) = &plan.node else { continue };
         let mut operator = ScanOperator::new(scan);
         while !wanted.is_empty()
@@ -145,7 +136,7 @@ async fn by_rows(
     Ok(found)
 }
 
-/// Whole rows of the child whose foreign key is one of `keys` (in child types), locked if asked.
+/// Whole rows of the child whose foreign key is one of `keys` (in child types), locked if asked. Each row comes once, in the order of `keys`.
 pub async fn rows(key: &ForeignKey, keys: &[Vec<Datum>], lock: Option<LockStrength>, cx: &mut ExecContext<'_>) -> Result<Vec<Vec<Datum>>> {
     rows_by(key, &key.descriptor()?.columns, keys, lock, cx).await
 }
@@ -165,22 +156,24 @@ pub async fn rows_by(
     let table = table_of(&key.child)?;
     let equality = Equality::of(key, cx)?;
     let keys = &equality.all_folded(columns, keys)?;
-    let plan = scan_plan(key, table, (columns, &equality), keys, lock);
+    let plan = scan_plan(key, table, (columns, &equality), keys, lock)?;
     let Node::Scan(scan) = &plan.node else { return Ok(Vec::new()) };
-    let wanted: FxHashSet<&[Datum]> = keys.iter().map(Vec::as_slice).collect();
+    let wanted: FxHashMap<&[Datum], usize> = keys.iter().map(Vec::as_slice).zip(0..).collect();
     let mut operator = ScanOperator::new(scan);
     let mut found = Vec::new();
     let mut memory = cx.memory.reservation();
     while let Some(batch) = operator.next(&plan, cx).await? {
         for row in batch.rows() {
-            if wanted.contains(equality.folded(columns, values_of(table, columns, row))?.as_slice()) {
+            if let Some(place) = wanted.get(equality.folded(columns, values_of(table, columns, row))?.as_slice()) {
                 memory.require(value::row_size(row), "A foreign key action")?;
-                found.push(row.to_vec());
+                found.push((*place, row.to_vec()));
             }
         }
     }
     cx.txn.insist(false);
-    Ok(found)
+    // PostgreSQL acts on the children of one parent after the other.
+    found.sort_by_key(|(place, _)| *place);
+    Ok(found.into_iter().map(|(_, row)| row).collect())
 }
 
 /// The index with the most leading columns among `columns`.
@@ -215,13 +208,42 @@ fn constrained_ranges(key: &ForeignKey, ranges: Vec<IndexRange>) -> Vec<IndexRan
     numbers.iter().flat_map(|number| ranges.iter().map(|range| range.within(number))).collect()
 }
 
+/// One of `keys` for each value of the index's first `leading` columns. A scan returns a row once for each of its ranges that contains it.
+fn with_distinct_prefixes<'k>(
+    table: &TableDescriptor,
+    index: &IndexDescriptor,
+    leading: usize,
+    columns: &[u32],
+    keys: &'k [Vec<Datum>],
+) -> Result<Vec<&'k [Datum]>> {
+    if let [only] = keys {
+        return Ok(vec![only]);
+    }
+    let layout = IndexLayout::new(table, index)?;
+    let parts = &layout.keys[layout.keys.len() - index.declared().len()..][..leading];
+    let (mut seen, mut distinct) = (FxHashSet::default(), Vec::new());
+    for values in keys {
+        let mut prefix = Vec::new();
+        encode_prefix(parts, columns, values, &mut prefix)?;
+        if seen.insert(prefix) {
+            distinct.push(values.as_slice());
+        }
+    }
+    Ok(distinct)
+}
+
+/// Appends the first `parts` of an index key. `values` are those of `columns`.
+fn encode_prefix(parts: &[KeyPart], columns: &[u32], values: &[Datum], out: &mut Vec<u8>) -> Result<()> {
+    parts.iter().try_for_each(|part| part.encode(&values[columns.iter().position(|c| *c == part.column).unwrap_or(0)], out))
+}
+
 fn scan_plan(
     key: &ForeignKey,
     table: &TableDescriptor,
     (columns, equality): (&[u32], &Equality),
     keys: &[Vec<Datum>],
     lock: Option<LockStrength>,
-) -> Plan {
+) -> Result<Plan> {
     let all: Vec<u32> = table.columns.iter().map(|c| c.id).collect();
     let constant = |column: u32, values: &[Datum]| {
         let at = columns.iter().position(|c| *c == column).unwrap_or(0);
@@ -231,13 +253,9 @@ fn scan_plan(
     };
     let (index, ranges) = match best_index(key, table, columns, equality) {
         Some((index, leading)) => {
-            let ranges = keys
-                .iter()
-                .map(|values| IndexRange {
-                    equal: index.declared()[..leading].iter().map(|k| constant(k.column, values)).collect(),
-                    ..IndexRange::default()
-                })
-                .collect();
+            let bound = |values: &[Datum]| index.declared()[..leading].iter().map(|k| constant(k.column, values)).collect();
+            let keys = with_distinct_prefixes(table, index, leading, columns, keys)?;
+            let ranges = keys.into_iter().map(|values| IndexRange { equal: bound(values), ..IndexRange::default() }).collect();
             (index.id, constrained_ranges(key, ranges))
         }
         None => (table.primary.id, constrained_ranges(key, vec![IndexRange::default()])),
@@ -258,11 +276,11 @@ fn scan_plan(
     };
     let filter = match keys {
         [one] => Some(is_one(one)),
-        few if few.len() <= COMPARED_THERE => Some(Expr::Or(few.iter().map(is_one).collect())),
+        few if few.len() <= CHILD_FILTER_KEYS.get() => Some(Expr::Or(few.iter().map(is_one).collect())),
         _ => None,
     };
     let output = table.columns.iter().map(|c| OutputColumn { name: c.name.clone(), ty: c.ty, typmod: c.typmod, origin: None }).collect();
-    Plan {
+    Ok(Plan {
         node: Node::Scan(Box::new(Scan {
             table: key.child.clone(),
             index,
@@ -283,5 +301,5 @@ fn scan_plan(
         rows: 0.0,
         cost: 0.0,
         guarantees: None,
-    }
+    })
 }

@@ -27,6 +27,7 @@ mod claims;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use meridian_clock::thresholds::EXCLUSION_PAGE_ROWS;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
 use meridian_txn::api::{Columns, Get, Got, Isolation, LockStrength, LockWait, Locking, Scan};
@@ -46,9 +47,6 @@ use crate::functions::operators_named;
 use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::node::RowChecks;
 use crate::types::{DataType, Datum};
-
-/// Entries of a page, where a group is read.
-const PAGE_ROWS: u64 = 1024;
 
 /// An exclusion constraint.
 #[derive(Clone, Debug)]
@@ -212,7 +210,7 @@ impl<'a> Rule<'a> {
             let mut rest = Some(span);
             while let Some(span) = rest {
                 cx.cancel.go_on().await?;
-                let page = cx.scan(scan(span, Direction::Forward, PAGE_ROWS)).await?;
+                let page = cx.scan(scan(span, Direction::Forward, EXCLUSION_PAGE_ROWS.get())).await?;
                 memory.require(page.rows.iter().map(|(key, value)| key.len() + value.len()).sum(), "An exclusion constraint")?;
                 found.extend(page.rows.into_iter().map(|(key, value)| (number, key, value)));
                 rest = page.resume;
@@ -343,7 +341,9 @@ pub async fn validate(relation: &Arc<RelationDescriptor>, index: u32, cx: &mut E
     while let Some(span) = rest {
         cx.cancel.go_on().await?;
         let (columns, direction) = (rule.reader.dependency(), Direction::Forward);
-        let page = cx.scan(Scan { span, direction, columns, limit_rows: PAGE_ROWS, limit_bytes: 0, program: None, lock: None }).await?;
+        let page = cx
+            .scan(Scan { span, direction, columns, limit_rows: EXCLUSION_PAGE_ROWS.get(), limit_bytes: 0, program: None, lock: None })
+            .await?;
         for (key, value) in &page.rows {
             let mut own = Vec::with_capacity(rule.reader.width);
             rule.reader.read(key, value, &mut own)?;

@@ -72,8 +72,8 @@ impl ChecksInTurn {
 }
 
 async fn make(checks: Vec<Check>, cx: &mut ExecContext<'_>) -> Result<()> {
-    // Nested statements may have changed or deleted the rows that the checks are about.
-    let may_be_gone = cx.state.routine_calls > 0;
+    // Actions and nested statements may have changed or deleted the rows that the checks are about.
+    let may_be_gone = cx.state.routine_calls > 0 || cx.state.checks.has_changed_children;
     if may_be_gone || checks.iter().any(|check| matches!(check, Check::NoChildren { .. })) {
         cx.txn.begin_statement();
     }

@@ -5,7 +5,7 @@
 //! the checks. So rows of one statement may refer to each other in any order, as in PostgreSQL. The actions and checks of rows that have AFTER
 //! triggers take turns with those triggers row by row ([`in_turn`]). NO ACTION and RESTRICT are checked in the round of their parent.
 //!
-//! * A child's check is a batched locking read (`KEY SHARE`) of the parent's unique key: it sees everything written so far and keeps the parent
+//! * A child's check is a batched locking read (`KEY SHARE`) of the parent's unique key and row: it sees everything written so far and keeps the parent
 //!   there until commit ([`parents`]).
 //! * A parent's check or action first asks which keys anybody refers to ([`children`]): mostly that is nobody.
 //! * Unique constraints that can be put off are checked along with them ([`unique`]), and exclusion constraints ([`exclude`]).
@@ -20,15 +20,18 @@ pub(crate) mod equality;
 pub mod exclude;
 mod in_turn;
 mod parent_changes;
+mod parent_locks;
 mod parents;
 mod partition;
 pub mod regional;
 pub(crate) mod temporal;
+mod unchecked_keys;
 mod unique;
 
 use std::pin::Pin;
 use std::sync::Arc;
 
+use meridian_clock::thresholds::FOREIGN_KEY_BATCH;
 use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
 
@@ -39,6 +42,8 @@ use parent_changes::{ChangeLog, ChangeQueue};
 use parents::Parents;
 pub use parents::check_early;
 pub(crate) use parents::check_many_early;
+use unchecked_keys::UncheckedKeys;
+pub(in crate::exec) use unchecked_keys::note_unchecked_key;
 pub use unique::UniqueKey;
 
 use super::context::{ExecContext, table_of};
@@ -55,8 +60,6 @@ use crate::types::Datum;
 
 /// Rounds of actions that change keys in one statement: a cycle of cascades ends here. Deletions end by themselves.
 const ROUNDS_MAX: usize = 1000;
-/// Keys checked in one batch.
-const BATCH_KEYS: usize = 1024;
 
 /// A foreign key together with the table that has it.
 #[derive(Clone, Debug)]
@@ -144,6 +147,9 @@ pub struct StatementChecks {
     rounds: usize,
     /// The last of `changes` is that of the row that was written last.
     is_last_row_changed: bool,
+    /// An action has changed or deleted rows, perhaps some that the statement has written.
+    has_changed_children: bool,
+    unchecked: UncheckedKeys,
 }
 
 impl StatementChecks {
@@ -469,7 +475,11 @@ async fn finish_checks(cx: &mut ExecContext<'_>) -> Result<()> {
         run_actions(cx).await?;
     }
     cx.state.checks.rounds = 0;
-    run_checks(cx).await
+    let unchecked = std::mem::take(&mut cx.state.checks.unchecked);
+    match run_checks(cx).await {
+        Err(error) if error.code == SqlState::FOREIGN_KEY_VIOLATION => Err(Box::pin(unchecked.duplicate(cx)).await?.unwrap_or(error)),
+        outcome => outcome,
+    }
 }
 
 /// Runs one round of actions: those of the parent keys that have changed so far.
@@ -528,8 +538,8 @@ async fn run_checks(cx: &mut ExecContext<'_>) -> Result<()> {
     cx.deferred.checks.extend(put_off.into_iter().map(|(key, values)| Check::ParentExists { key, values }));
     let (deferred, now): (Vec<Check>, Vec<Check>) = checks.into_iter().partition(|check| cx.deferred.is_deferred(check));
     cx.deferred.checks.extend(deferred);
-    // Nested statements may have changed or deleted the rows that the checks are about.
-    let may_be_gone = cx.state.routine_calls > 0;
+    // Actions and nested statements may have changed or deleted the rows that the checks are about.
+    let may_be_gone = cx.state.routine_calls > 0 || cx.state.checks.has_changed_children;
     if may_be_gone || now.iter().any(|c| matches!(c, Check::NoChildren { .. })) {
         cx.txn.begin_statement();
     }
@@ -571,12 +581,12 @@ async fn make_all_checks(checks: Vec<Check>, mut parents: Parents, deferred: boo
             },
         }
     }
-    for unique in unique.chunks(BATCH_KEYS) {
+    for unique in unique.chunks(FOREIGN_KEY_BATCH.get()) {
         unique::check(unique, cx).await?;
     }
     regional::check(&regional, cx).await?;
     for (by, rows) in excluding {
-        for rows in rows.chunks(BATCH_KEYS) {
+        for rows in rows.chunks(FOREIGN_KEY_BATCH.get()) {
             exclude::check(&by, rows, cx).await?;
         }
     }
@@ -597,7 +607,7 @@ async fn check_no_children(key: &ForeignKey, values: &[Vec<Datum>], cx: &mut Exe
         };
     }
     let referred = children::referred(key, &child_values, cx).await?;
-    for some in referred.chunks(BATCH_KEYS) {
+    for some in referred.chunks(FOREIGN_KEY_BATCH.get()) {
         // The key may be there again, from another row.
         let some: Vec<Vec<Datum>> = some.iter().map(|at| child_values[*at].clone()).collect();
         if let Some(gone) = parents::missing_parents(key, &some, cx).await?.first() {

@@ -1,7 +1,9 @@
-//! The changed parent rows whose foreign key actions have not run, in order. Beyond [`IN_MEMORY`] of them, the older ones wait in a temporary file.
+//! The changed parent rows whose foreign key actions have not run, in order. Beyond [`PARENT_CHANGES_IN_MEMORY`] of them, the older ones wait in a temporary file.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+
+use meridian_clock::thresholds::PARENT_CHANGES_IN_MEMORY;
 
 use super::ParentChange;
 use crate::catalog::descriptor::RelationDescriptor;
@@ -9,7 +11,6 @@ use crate::error::{Result, SqlError};
 use crate::exec::spill::{SpillArea, SpillReader, SpillWriter};
 use crate::types::Datum;
 
-const IN_MEMORY: usize = 1 << 16;
 /// A change in the file: the place of its table, its event, the old row and the new row.
 const WIDTH: usize = 4;
 
@@ -40,7 +41,7 @@ impl ChangeLog {
     }
 
     pub fn push(&mut self, change: ParentChange, area: &SpillArea) -> Result<()> {
-        if self.newest.len() == IN_MEMORY {
+        if self.newest.len() == PARENT_CHANGES_IN_MEMORY.get() {
             self.spill(area)?;
         }
         self.newest.push(change);
@@ -87,7 +88,7 @@ impl ChangeQueue {
     }
 
     fn refill(&mut self) -> Result<()> {
-        while let Some(file) = self.spilled.as_mut().filter(|_| self.first.len() < IN_MEMORY) {
+        while let Some(file) = self.spilled.as_mut().filter(|_| self.first.len() < PARENT_CHANGES_IN_MEMORY.get()) {
             let Some(batch) = file.next()? else {
                 self.spilled = None;
                 break;

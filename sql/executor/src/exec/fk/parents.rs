@@ -6,10 +6,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use meridian_txn::api::{Columns, Get, Got, LockStrength, LockWait, Locking};
+use meridian_clock::thresholds::PARENT_KEYS_IN_MEMORY;
+use meridian_txn::api::{LockStrength, LockWait, Locking};
 
 use super::in_turn::Turns;
-use super::{BATCH_KEYS, Check, ForeignKey, children, not_present, number_of_child, regional};
+use super::parent_locks::ParentLocks;
+use super::{Check, FOREIGN_KEY_BATCH, ForeignKey, children, not_present, number_of_child, regional};
 use crate::catalog::descriptor::{PARTITION_NUMBER, RelationDescriptor};
 use crate::catalog::locality::TableLocality;
 use crate::catalog::partition::referenced_index;
@@ -20,9 +22,6 @@ use crate::exec::scan::layout::{IndexLayout, KeyPart};
 use crate::exec::value::{self, KeyMap};
 use crate::plan::node::RowChecks;
 use crate::types::{DataType, Datum};
-
-/// At most this many keys of one foreign key are remembered until the statement ends.
-const REMEMBERED: usize = 1 << 16;
 
 /// Keys whose parents must exist.
 #[derive(Debug, Default)]
@@ -93,11 +92,11 @@ pub async fn check_early(copies: bool, cx: &mut ExecContext<'_>) -> Result<()> {
         let Wanted { key, keys, .. } = &cx.state.checks.parents.0[place];
         // A table that refers to itself may still get the parents.
         let own = key.descriptor()?.referenced_table == key.child.id;
-        if keys.len() < REMEMBERED || own || key.has_period() || cx.deferred.puts_off(key.timing()) {
+        if keys.len() < PARENT_KEYS_IN_MEMORY.get() || own || key.has_period() || cx.deferred.puts_off(key.timing()) {
             continue;
         }
         let parent = ParentKey::new(key, cx)?;
-        if !copies && (parent.lock.is_none() || parent.places.is_some()) {
+        if !copies && (!parent.locks.is_locking() || parent.places.is_some()) {
             continue;
         }
         let key = key.clone();
@@ -109,12 +108,12 @@ pub async fn check_early(copies: bool, cx: &mut ExecContext<'_>) -> Result<()> {
         cx.state.checks.parents.0[place].keys = left;
         cx.state.checks.parents.0[place].turns = Turns::default();
     }
-    if copies { regional::check_early(REMEMBERED, cx).await } else { Ok(()) }
+    if copies { regional::check_early(PARENT_KEYS_IN_MEMORY.get(), cx).await } else { Ok(()) }
 }
 
 /// The same between two batches of a statement that is no load.
 pub(crate) async fn check_many_early(cx: &mut ExecContext<'_>) -> Result<()> {
-    let are_many = cx.state.checks.parents.0.iter().any(|wanted| wanted.keys.len() >= REMEMBERED);
+    let are_many = cx.state.checks.parents.0.iter().any(|wanted| wanted.keys.len() >= PARENT_KEYS_IN_MEMORY.get());
     if are_many { Box::pin(check_early(false, cx)).await } else { Ok(()) }
 }
 
@@ -124,75 +123,26 @@ async fn missing_among(key: &ForeignKey, keys: &KeyMap, cx: &mut ExecContext<'_>
         let values: Vec<Vec<Datum>> = (0..keys.len()).map(|n| keys.key(n).to_vec()).collect();
         return Box::pin(super::temporal::uncovered(key, &values, cx)).await;
     }
-    let parent = ParentKey::new(key, cx)?;
-    if let Some(places) = parent.places.clone() {
-        let wanted = (0..keys.len()).map(|n| parent.parts(keys.key(n), cx)).collect::<Result<Vec<_>>>()?;
-        return regional::missing(&parent.layout, wanted, places, parent.lock, cx).await;
-    }
-    if let Some(numbers) = &parent.partitions {
-        let wanted = (0..keys.len()).map(|n| parent.parts(keys.key(n), cx)).collect::<Result<Vec<_>>>()?;
-        return missing_in_partitions(&parent, numbers, wanted, cx).await;
-    }
-    let mut wanted = Vec::with_capacity(keys.len());
-    for n in 0..keys.len() {
-        if n.is_multiple_of(BATCH_KEYS) {
-            cx.cancel.go_on().await?;
-        }
-        wanted.push((parent.encode(keys.key(n), cx)?, n));
-    }
-    missing(wanted, parent.lock, cx).await
+    ParentKey::new(key, cx)?.missing(keys.len(), |n| keys.key(n), cx).await
 }
 
 /// Positions of those of `values` (in child columns' order and types) without a parent. The parents found stay locked.
 pub async fn missing_parents(key: &ForeignKey, values: &[Vec<Datum>], cx: &mut ExecContext<'_>) -> Result<Vec<usize>> {
-    let parent = ParentKey::new(key, cx)?;
-    if let Some(places) = parent.places.clone() {
-        let wanted = values.iter().map(|values| parent.parts(values, cx)).collect::<Result<Vec<_>>>()?;
-        return regional::missing(&parent.layout, wanted, places, parent.lock, cx).await;
-    }
-    if let Some(numbers) = &parent.partitions {
-        let wanted = values.iter().map(|values| parent.parts(values, cx)).collect::<Result<Vec<_>>>()?;
-        return missing_in_partitions(&parent, numbers, wanted, cx).await;
-    }
-    let mut wanted = Vec::with_capacity(values.len());
-    for (at, values) in values.iter().enumerate() {
-        wanted.push((parent.encode(values, cx)?, at));
-    }
-    missing(wanted, parent.lock, cx).await
+    ParentKey::new(key, cx)?.missing(values.len(), |n| &values[n], cx).await
 }
 
-/// Positions of the keys that none of these partitions has. The columns of the key need not decide the number, so each is asked in turn.
-async fn missing_in_partitions(
-    parent: &ParentKey,
-    numbers: &[i32],
-    mut keys: Vec<Vec<Datum>>,
-    cx: &mut ExecContext<'_>,
-) -> Result<Vec<usize>> {
-    let mut left: Vec<usize> = (0..keys.len()).collect();
-    for number in numbers {
-        let mut wanted = Vec::with_capacity(left.len());
-        for at in left {
-            keys[at][0] = Datum::Int4(*number);
-            wanted.push((parent.layout.key_of_values(&keys[at])?, at));
-        }
-        left = missing(wanted, parent.lock, cx).await?;
-    }
-    Ok(left)
-}
-
-async fn missing(mut wanted: Vec<(Bytes, usize)>, lock: Option<Locking>, cx: &mut ExecContext<'_>) -> Result<Vec<usize>> {
-    if lock.is_none() {
+/// The numbers of the keys that do not exist, ascending.
+async fn absent(mut wanted: Vec<(Bytes, usize)>, locks: &ParentLocks, cx: &mut ExecContext<'_>) -> Result<Vec<usize>> {
+    if !locks.is_locking() {
         // A plain read sees what earlier statements have written.
         cx.txn.begin_statement();
     }
     wanted.sort_unstable();
     let mut missing = Vec::new();
-    for some in wanted.chunks(BATCH_KEYS) {
+    for some in wanted.chunks(FOREIGN_KEY_BATCH.get()) {
         cx.cancel.go_on().await?;
-        let gets = some.iter().map(|(key, _)| Get { key: key.clone(), columns: Columns::Existence, lock }).collect();
-        let got = cx.get(gets).await?;
-        let lacks = some.iter().zip(&got).filter(|(_, got)| !matches!(got, Got::Value(Some(_))));
-        missing.extend(lacks.map(|((_, number), _)| *number));
+        let found = locks.found(&some.iter().map(|(key, _)| key.clone()).collect::<Vec<_>>(), cx).await?;
+        missing.extend(some.iter().zip(found).filter(|(_, exists)| !exists).map(|((_, number), _)| *number));
     }
     missing.sort_unstable();
     Ok(missing)
@@ -211,7 +161,7 @@ struct ParentKey {
     partitions: Option<Vec<i32>>,
     /// A parent that is found stays as long as the transaction lasts. One of a table that every region reads at home is not locked where the commit holds to plain reads:
     /// that would be a trip.
-    lock: Option<Locking>,
+    locks: ParentLocks,
 }
 
 impl ParentKey {
@@ -239,25 +189,61 @@ impl ParentKey {
         };
         let at_home = parent.locality == Some(TableLocality::Global) && cx.txn.is_strict();
         let lock = (!at_home).then(|| Locking { strength: LockStrength::KeyShare, wait: cx.lock_wait(LockWait::Block(None)) });
-        Ok(ParentKey { layout, parts, number, places, partitions, lock })
+        let locks = ParentLocks::new(table, &layout, lock)?;
+        Ok(ParentKey { layout, parts, number, places, partitions, locks })
     }
 
-    /// The key of the parent's entry.
-    fn encode(&self, values: &[Datum], cx: &mut ExecContext<'_>) -> Result<Bytes> {
-        self.layout.key_of_values(&self.parts(values, cx)?)
+    /// The numbers of those of `count` child keys that have no parent, ascending.
+    async fn missing<'k>(&self, count: usize, key: impl Fn(usize) -> &'k [Datum], cx: &mut ExecContext<'_>) -> Result<Vec<usize>> {
+        if self.places.is_some() || self.partitions.is_some() {
+            let wanted = (0..count).map(|n| self.parts(key(n), cx)).collect::<Result<Vec<_>>>()?;
+            return match self.places.clone() {
+                Some(places) => regional::missing(&self.layout, wanted, places, &self.locks, cx).await,
+                None => self.missing_in_partitions(wanted, cx).await,
+            };
+        }
+        let mut wanted = Vec::with_capacity(count);
+        for n in 0..count {
+            if n.is_multiple_of(FOREIGN_KEY_BATCH.get()) {
+                cx.cancel.go_on().await?;
+            }
+            wanted.push((self.layout.key_of_values(&self.parts(key(n), cx)?)?, n));
+        }
+        absent(wanted, &self.locks, cx).await
     }
 
-    /// The same as values. Where the place is not known, NULL stands for it.
+    /// Positions of the keys that none of the partitions has. The columns of the key need not decide the number, so each is asked in turn.
+    async fn missing_in_partitions(&self, mut keys: Vec<Vec<Datum>>, cx: &mut ExecContext<'_>) -> Result<Vec<usize>> {
+        let mut left: Vec<usize> = (0..keys.len()).collect();
+        for number in self.partitions.iter().flatten() {
+            let mut wanted = Vec::with_capacity(left.len());
+            for at in left {
+                keys[at][0] = Datum::Int4(*number);
+                wanted.push((self.layout.key_of_values(&keys[at])?, at));
+            }
+            left = absent(wanted, &self.locks, cx).await?;
+        }
+        Ok(left)
+    }
+
+    /// The values of the key of the parent's entry. Where the place is not known, NULL stands for it.
     fn parts(&self, values: &[Datum], cx: &mut ExecContext<'_>) -> Result<Vec<Datum>> {
-        let mut parts = Vec::with_capacity(self.parts.len());
+        let (mut parts, mut fits) = (Vec::with_capacity(self.parts.len()), true);
         for (part, from) in self.layout.keys.iter().zip(&self.parts) {
             parts.push(match from {
                 None => Datum::Null,
                 Some((place, ty)) if *ty == part.ty => values[*place].clone(),
-                Some((place, ty)) => value::cast(values[*place].clone(), *ty, part.ty, -1, false, &mut cx.eval().functions)?,
+                Some((place, ty)) => match value::cast(values[*place].clone(), *ty, part.ty, -1, false, &mut cx.eval().functions) {
+                    // Keys have all integers in one form, so a value that the parent's column cannot hold gives a key that no partition has.
+                    Err(error) if error.code == SqlState::NUMERIC_VALUE_OUT_OF_RANGE => {
+                        fits = false;
+                        values[*place].clone()
+                    }
+                    cast => cast?,
+                },
             });
         }
-        if let Some((checks, width)) = &self.number
+        if let Some((checks, width)) = self.number.as_ref().filter(|_| fits)
             && let Some((_, number)) = checks.generated.first()
         {
             let mut row = vec![Datum::Null; *width];

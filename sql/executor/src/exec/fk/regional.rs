@@ -15,9 +15,11 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use meridian_clock::thresholds::REGIONAL_KEY_BATCH;
 use meridian_txn::api::{Columns, Get, Got, LockStrength, LockWait, Locking};
 use rustc_hash::FxHashSet;
 
+use super::parent_locks::ParentLocks;
 use super::{Check, StatementChecks, UniqueKey, values_of};
 use crate::catalog::descriptor::{IndexDescriptor, Oid, RelationDescriptor, TableDescriptor};
 use crate::catalog::locality::ByRow;
@@ -31,8 +33,6 @@ use crate::plan::expr::Expr;
 use crate::plan::node::{Node, Plan, RowChecks};
 use crate::types::{DataType, Datum};
 
-/// Keys looked up at once.
-const BATCH_KEYS: usize = 8192;
 /// Functions whose values nobody has had before.
 const FRESH: [&str; 3] = ["gen_random_uuid", "unique_rowid", "uuid_generate_v4"];
 
@@ -148,7 +148,7 @@ pub(super) async fn check(checks: &[(UniqueKey, Vec<Datum>)], cx: &mut ExecConte
             known.remove(&IndexLayout::new(table, index)?.key_of_values(values)?);
         }
     }
-    for checks in checks.chunks(BATCH_KEYS) {
+    for checks in checks.chunks(REGIONAL_KEY_BATCH.get()) {
         let mut wanted: Vec<(Bytes, usize)> = Vec::new();
         let mut layout: Option<(IndexLayout, &UniqueKey)> = None;
         for (at, (key, values)) in checks.iter().enumerate() {
@@ -246,7 +246,7 @@ pub(super) async fn missing(
     layout: &IndexLayout,
     mut wanted: Vec<Vec<Datum>>,
     places: [Vec<i32>; 2],
-    lock: Option<Locking>,
+    locks: &ParentLocks,
     cx: &mut ExecContext<'_>,
 ) -> Result<Vec<usize>> {
     let mut missing: Vec<usize> = (0..wanted.len()).collect();
@@ -261,8 +261,8 @@ pub(super) async fn missing(
         // In key order, so that two transactions with the same parents do not deadlock.
         keys.sort_unstable();
         let mut seen: FxHashSet<usize> = FxHashSet::default();
-        for keys in keys.chunks(BATCH_KEYS) {
-            let there = found(&keys.iter().map(|(key, _)| key.clone()).collect::<Vec<_>>(), lock, cx).await?;
+        for keys in keys.chunks(REGIONAL_KEY_BATCH.get()) {
+            let there = locks.found(&keys.iter().map(|(key, _)| key.clone()).collect::<Vec<_>>(), cx).await?;
             seen.extend(keys.iter().zip(there).filter(|(_, there)| *there).map(|((_, at), _)| *at));
         }
         missing.retain(|at| !seen.contains(at));

@@ -8,11 +8,12 @@
 //! row. It then checks those children in the same way, which locks the parents that remain.
 
 use meridian_clock::controls::{self, Control};
+use meridian_clock::thresholds::PERIOD_PAGE_ROWS;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
 use meridian_txn::api::{Columns, Get, Got, Isolation, KvError, LockStrength, LockWait, Locking, RetryCause, Scan};
 
-use super::{BATCH_KEYS, Check, ForeignKey, ParentChange, children, is_enforced, values_of};
+use super::{Check, FOREIGN_KEY_BATCH, ForeignKey, ParentChange, children, is_enforced, values_of};
 use crate::catalog::descriptor::{IndexDescriptor, PARTITION_NUMBER, RelationDescriptor, TableDescriptor};
 use crate::catalog::partition::{holder, lineage};
 use crate::error::{Result, SqlError, SqlState};
@@ -23,8 +24,6 @@ use crate::exec::value;
 use crate::types::range::{Multirange, Range};
 use crate::types::{DataType, Datum};
 
-/// Entries of a page of the parent's index.
-const PAGE_ROWS: u64 = 1024;
 /// How often the parents of one child are read again because another transaction has changed one of them.
 const READS_MAX: usize = 16;
 
@@ -95,7 +94,7 @@ pub(super) fn note_parents(
 pub(super) async fn still_needed(key: &ForeignKey, former: &[Vec<Datum>], cx: &mut ExecContext<'_>) -> Result<Option<usize>> {
     let (columns, child) = (&key.descriptor()?.columns, table_of(&key.child)?);
     let period = columns.len() - 1;
-    for (batch, some) in former.chunks(BATCH_KEYS).enumerate() {
+    for (batch, some) in former.chunks(FOREIGN_KEY_BATCH.get()).enumerate() {
         let groups: Vec<Vec<Datum>> = some.iter().map(|values| values[..period].to_vec()).collect();
         let rows = children::rows_by(key, &columns[..period], &groups, None, cx).await?;
         let parent_of = |own: &[Datum]| {
@@ -104,7 +103,7 @@ pub(super) async fn still_needed(key: &ForeignKey, former: &[Vec<Datum>], cx: &m
         let affected: Vec<Vec<Datum>> =
             rows.iter().map(|row| values_of(child, columns, row)).filter(|own| parent_of(own).is_some()).collect();
         if let Some(at) = uncovered(key, &affected, cx).await?.first() {
-            return Ok(parent_of(&affected[*at]).map(|at| batch * BATCH_KEYS + at));
+            return Ok(parent_of(&affected[*at]).map(|at| batch * FOREIGN_KEY_BATCH.get() + at));
         }
     }
     Ok(None)
@@ -186,7 +185,9 @@ impl<'a> ParentRows<'a> {
         while let Some(span) = rest {
             cx.cancel.go_on().await?;
             let (columns, direction) = (self.entry.dependency(), Direction::Forward);
-            let page = cx.scan(Scan { span, direction, columns, limit_rows: PAGE_ROWS, limit_bytes: 0, program: None, lock: None }).await?;
+            let page = cx
+                .scan(Scan { span, direction, columns, limit_rows: PERIOD_PAGE_ROWS.get(), limit_bytes: 0, program: None, lock: None })
+                .await?;
             for (key, value) in &page.rows {
                 let mut entry = Vec::with_capacity(self.entry.width);
                 self.entry.read(key, value, &mut entry)?;

@@ -12,6 +12,7 @@
 //! with claims hold the guard `FOR SHARE`, so the two ways exclude each other.
 
 use meridian_clock::controls::{self, Control};
+use meridian_clock::thresholds::EXCLUSION_CLAIMS;
 use meridian_storage::{Key, Span};
 use meridian_txn::api::{Columns, Get, LOCK_CHECKS, LockStrength, LockWait, Locking};
 
@@ -21,9 +22,6 @@ use crate::error::{Result, SqlError};
 use crate::exec::context::ExecContext;
 use crate::exec::fk::unique::meet;
 use crate::types::Datum;
-
-/// A check of more rows than this locks their whole groups.
-const CLAIMS_MAX: usize = 32;
 
 /// The claim of a new row.
 struct Claim {
@@ -55,7 +53,7 @@ impl Rule<'_> {
         guards.sort_unstable();
         guards.dedup();
         let has_groups = guards.iter().all(|guard| cx.txn.lock_strength(guard) == Some(LockStrength::Update));
-        if has_groups || claims.len() > CLAIMS_MAX || !cx.kv.version().allows(LOCK_CHECKS) {
+        if has_groups || claims.len() > EXCLUSION_CLAIMS.get() || !cx.kv.version().allows(LOCK_CHECKS) {
             return lock_groups(guards, cx).await.map(|()| Vec::new());
         }
         let new: Vec<Key> = claims.iter().map(|claim| claim.key.clone()).filter(|key| cx.txn.lock_strength(key).is_none()).collect();

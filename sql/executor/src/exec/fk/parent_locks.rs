@@ -1,0 +1,88 @@
+//! Reads the keys of parents, and locks the parents that it finds `FOR KEY SHARE`.
+//!
+//! A key of a secondary index takes two locks. That of the entry meets the statement that removes the key ([`super::actions`]). That of the row
+//! meets `SELECT … FOR UPDATE`, which locks nothing else.
+//!
+//! A parent's writer locks the row first, and a child's writer can only begin with the entry. So the child's writer never waits for a row while it
+//! holds that row's entry: it releases the entry, waits for the row, and reads the entry again.
+
+use meridian_clock::controls::Mechanism;
+use meridian_storage::Key;
+use meridian_txn::api::{Columns, Get, Got, LockWait, Locking};
+
+use crate::catalog::descriptor::TableDescriptor;
+use crate::error::Result;
+use crate::exec::context::ExecContext;
+use crate::exec::scan::layout::{EntryReader, IndexLayout};
+
+/// How the keys of one unique index of a parent are read.
+pub(super) struct ParentLocks {
+    /// `None`: the commit validates plain reads instead.
+    lock: Option<Locking>,
+    /// For a secondary index that is locked: what reads the primary key from an entry, and the primary index.
+    rows: Option<(EntryReader, IndexLayout)>,
+}
+
+impl ParentLocks {
+    pub fn new(table: &TableDescriptor, index: &IndexLayout, lock: Option<Locking>) -> Result<Self> {
+        if index.primary || lock.is_none() || Mechanism::ParentRowLock.is_off() {
+            return Ok(ParentLocks { lock, rows: None });
+        }
+        let primary_key: Vec<u32> = table.primary.keys.iter().map(|key| key.column).collect();
+        Ok(ParentLocks { lock, rows: Some((index.reader(table, &primary_key)?, IndexLayout::new(table, &table.primary)?)) })
+    }
+
+    /// Whether parents are locked.
+    pub fn is_locking(&self) -> bool {
+        self.lock.is_some()
+    }
+
+    /// Which of `keys` exist. They must ascend, so that two transactions with the same parents do not deadlock.
+    pub async fn found(&self, keys: &[Key], cx: &mut ExecContext<'_>) -> Result<Vec<bool>> {
+        match (self.lock, &self.rows) {
+            (Some(lock), Some((reader, primary))) => Box::pin(lock_entries_and_rows(keys, reader, primary, lock, cx)).await,
+            _ => Ok(cx.get(gets(keys, Columns::Existence, self.lock)).await?.iter().map(exists).collect()),
+        }
+    }
+}
+
+async fn lock_entries_and_rows(
+    keys: &[Key],
+    reader: &EntryReader,
+    primary: &IndexLayout,
+    lock: Locking,
+    cx: &mut ExecContext<'_>,
+) -> Result<Vec<bool>> {
+    let was_held: Vec<bool> = keys.iter().map(|key| cx.txn.lock_strength(key).is_some()).collect();
+    let (mut found, mut pending) = (vec![false; keys.len()], (0..keys.len()).collect::<Vec<usize>>());
+    while !pending.is_empty() {
+        cx.cancel.go_on().await?;
+        let entries = cx.get(gets(pending.iter().map(|at| &keys[*at]), reader.dependency(), Some(lock))).await?;
+        let mut rows = Vec::with_capacity(entries.len());
+        for (at, entry) in pending.into_iter().zip(entries) {
+            found[at] = exists(&entry);
+            if let Got::Value(Some(value)) = entry {
+                let mut primary_key = Vec::with_capacity(reader.width);
+                reader.read(&keys[at], &value, &mut primary_key)?;
+                rows.push((at, primary.key_of_values(&primary_key)?));
+            }
+        }
+        let without_waiting = Some(Locking { wait: LockWait::SkipLocked, ..lock });
+        let locked = cx.get(gets(rows.iter().map(|(_, row)| row), Columns::Existence, without_waiting)).await?;
+        let mut busy_rows: Vec<Key>;
+        (pending, busy_rows) = rows.into_iter().zip(locked).filter(|(_, got)| *got == Got::Skipped).map(|(row, _)| row).unzip();
+        let released: Vec<Key> = pending.iter().filter(|at| !was_held[**at]).map(|at| keys[*at].clone()).collect();
+        cx.txn.unlock(&released).await;
+        busy_rows.sort_unstable();
+        cx.get(gets(&busy_rows, Columns::Existence, Some(lock))).await?;
+    }
+    Ok(found)
+}
+
+fn gets<'k>(keys: impl IntoIterator<Item = &'k Key>, columns: Columns, lock: Option<Locking>) -> Vec<Get> {
+    keys.into_iter().map(|key| Get { key: key.clone(), columns: columns.clone(), lock }).collect()
+}
+
+fn exists(got: &Got) -> bool {
+    matches!(got, Got::Value(Some(_)))
+}

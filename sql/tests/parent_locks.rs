@@ -1,0 +1,89 @@
+//! A child's writer locks its parent's row, whichever unique key the foreign key refers to.
+
+use meridian_clock::controls::Mechanism;
+
+use crate::race_script::{needs, passes};
+
+const COLLATION: &str = "S: create collation ci (provider = icu, locale = 'und-u-ks-level2', deterministic = false)";
+/// Parents whose key `k` lies in a secondary index.
+const PARENTS: [&str; 4] = [
+    "create table p (id int primary key, k text unique, n int)",
+    "create table p (id int, k text collate ci primary key, n int)",
+    "create table p (id int, k text unique, n int) partition by hash (k); create table p0 partition of p for values with (modulus 1, remainder 0)",
+    "create table p (id int primary key, k text unique, n int) with (colocate_by = id)",
+];
+
+fn family(parent: &str) -> String {
+    let collation = if parent.contains("collate") { "collate ci" } else { "" };
+    format!(
+        "{COLLATION}
+        S: {parent}
+        S: create table c (k text {collation} references p (k) on delete cascade); insert into p values (1, 'a', 0), (2, 'b', 0)"
+    )
+}
+
+#[test]
+fn for_update_keeps_new_children_out() {
+    for parent in PARENTS {
+        let script = format!(
+            "{}
+            A: begin; select from p where k = 'a' for update
+            B: insert into c values ('b'), ('a') => waits
+            A: delete from p where k = 'a'
+            A: commit
+            B: ... => 23503
+            S: select count(*) from c => 0",
+            family(parent)
+        );
+        needs(Mechanism::ParentRowLock, &script);
+    }
+}
+
+#[test]
+fn a_child_goes_on_after_a_lock_that_changed_nothing() {
+    for level in ["read committed", "repeatable read", "serializable"] {
+        passes(&format!(
+            "{}
+            A: begin; select from p where id = 1 for update
+            B: begin isolation level {level}
+            B: insert into c values ('a') => waits
+            A: commit
+            B: ...
+            B: commit
+            S: select k from c => a",
+            family(PARENTS[0])
+        ));
+    }
+}
+
+#[test]
+fn a_new_child_holds_its_parent_against_for_update_but_not_against_updates() {
+    let script = format!(
+        "{}
+        A: begin; insert into c values ('a')
+        B: update p set n = 1 where id = 1
+        B: select id from p for update skip locked => 2
+        B: select from p where id = 1 for update nowait => 55P03
+        A: commit
+        B: begin; update p set n = 2 where id = 2
+        A: insert into c values ('b')
+        B: commit",
+        family(PARENTS[0])
+    );
+    needs(Mechanism::ParentRowLock, &script);
+}
+
+#[test]
+fn a_child_gets_the_row_that_has_taken_over_the_key() {
+    passes(&format!(
+        "{}
+        A: begin; select from p where id = 1 for update
+        B: begin
+        B: insert into c values ('a') => waits
+        A: delete from p where id = 1; insert into p values (3, 'a', 0); commit
+        B: ...
+        A: select id from p for update skip locked => 2
+        B: commit",
+        family(PARENTS[0])
+    ));
+}
