@@ -24,7 +24,7 @@ use meridian_replication::api::{
 };
 use meridian_replication::placement::Wishes;
 use meridian_replication::span_config::{SpanConfig, span_config_key};
-use meridian_replication::transport::{Handler, Service, TrafficClass, Transport, TransportError};
+use meridian_replication::transport::{BODY_BYTES_MAX, Handler, Service, TrafficClass, Transport, TransportError};
 use meridian_storage::{Engine, Key, Span};
 use parking_lot::{Mutex, RwLock};
 use rand::Rng as _;
@@ -616,6 +616,9 @@ impl Transport for Host {
 
     async fn call(&self, to: NodeId, _: TrafficClass, _: Service, body: Bytes, deadline: Duration) -> Result<Bytes, TransportError> {
         let (handler, from) = (self.handler(to)?, self.node);
+        if body.len() > BODY_BYTES_MAX {
+            return Err(TransportError::Refused(to, format!("a body of {} bytes is above the limit of {BODY_BYTES_MAX}", body.len())));
+        }
         let (delay, mut die, faults) = self.fate();
         if self.is_cut(from, to) {
             tokio::time::sleep(deadline).await;
