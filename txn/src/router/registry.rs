@@ -9,7 +9,8 @@
 //!                                                          n3: C → waits for A, which is in the path: a circle
 //! ```
 //! Whoever closes the circle names the youngest transaction in it, and that one's coordinator gives up (`40P01`). A session may have several attempts at
-//! once, its transaction and the owner of its advisory locks: they wait and hold as one.
+//! once, its transaction and the owner of its advisory locks: they wait and hold as one. An attempt whose outcome is decided is no longer part of that:
+//! its intents are resolved whatever its session does next.
 //!
 //! An attempt that locks its plain reads (C9) may have closed the cycle with locks that its client never asked for. So it is the preferred victim, and it
 //! gets a retry error instead of `40P01`.
@@ -20,6 +21,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use meridian_clock::controls::Mechanism;
 use meridian_storage::Key;
 use meridian_storage::mvcc::AttemptId;
 use parking_lot::Mutex;
@@ -69,6 +71,8 @@ impl Live {
 struct Entry {
     live: Arc<Live>,
     session: SessionId,
+    /// Its outcome is decided, and its session has gone on.
+    is_decided: bool,
     waits: BTreeMap<Key, (Instant, Vec<AttemptId>)>,
     /// When the first of `waits` was reported.
     waiting_since: Option<Instant>,
@@ -76,6 +80,13 @@ struct Entry {
     unlocked_at: Option<Instant>,
     /// When it was first and last seen to close a cycle over one key.
     suspected: Option<(Instant, Instant)>,
+}
+
+impl Entry {
+    /// The session that must go on before this attempt can release its locks.
+    fn held_by(&self) -> Option<SessionId> {
+        Some(self.session).filter(|session| *session != SessionId::NONE && !self.is_decided)
+    }
 }
 
 /// Attempts by id, and those of each session.
@@ -110,8 +121,8 @@ impl Attempts {
     /// The attempts of the session that runs `attempt`, that one first.
     fn one_session(&self, attempt: AttemptId) -> impl Iterator<Item = &Entry> {
         let own = self.by_id.get(&attempt);
-        let others = own.and_then(|e| self.by_session.get(&e.session)).into_iter().flatten();
-        own.into_iter().chain(others.filter(move |a| **a != attempt).filter_map(|a| self.by_id.get(a)))
+        let others = own.and_then(|e| self.by_session.get(&e.held_by()?)).into_iter().flatten();
+        own.into_iter().chain(others.filter(move |a| **a != attempt).filter_map(|a| self.by_id.get(a)).filter(|e| !e.is_decided))
     }
 }
 
@@ -140,6 +151,13 @@ impl Registry {
     /// The session that the attempt belongs to.
     pub(crate) fn session_of(&self, attempt: AttemptId) -> SessionId {
         self.attempts.lock().by_id.get(&attempt).map_or(SessionId::NONE, |e| e.session)
+    }
+
+    /// The outcome of `attempt` is decided, and its intents are resolved in the background.
+    pub(crate) fn decide(&self, attempt: AttemptId) {
+        if let Some(entry) = self.attempts.lock().by_id.get_mut(&attempt) {
+            entry.is_decided = !Mechanism::DecidedAttempts.is_off();
+        }
     }
 
     /// `attempt` is over, its intents resolved.
@@ -251,7 +269,7 @@ impl Registry {
 
     fn same_session(&self, a: AttemptId, b: AttemptId) -> bool {
         let attempts = self.attempts.lock();
-        let session = |x| attempts.by_id.get(&x).map(|e| e.session).filter(|s| *s != SessionId::NONE);
+        let session = |x| attempts.by_id.get(&x).and_then(Entry::held_by);
         session(a).is_some_and(|s| session(b) == Some(s))
     }
 

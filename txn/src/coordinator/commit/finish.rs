@@ -46,6 +46,7 @@ impl Txn {
         // Still alive for those who ask, until the intents are gone: they wait for the resolution instead of starting their own.
         self.live = None;
         let router = gateway.router.clone();
+        router.registry.decide(attempt);
         router.tasks.spawn(async move {
             if let Err(error) = finish(&gateway, attempt, &anchor, written, at).await {
                 tracing::warn!(?attempt, %error, "resolving intents was left to those who meet them");
