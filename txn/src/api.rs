@@ -7,6 +7,7 @@ mod calls;
 mod lock_mode;
 mod notifications;
 mod object_locks;
+mod snapshot_hold;
 mod transaction_ids;
 
 use std::any::Any;
@@ -35,6 +36,7 @@ pub(crate) use self::notifications::{Delivery, QueueShare};
 pub use self::notifications::{Inbox, Listener, Notification, NotificationLoss, NotificationQueue, Publication};
 pub(crate) use self::object_locks::ObjectLockHolder;
 pub use self::object_locks::{LockCover, ObjectLockInfo, ObjectLocks, Queueing};
+pub use self::snapshot_hold::SnapshotHold;
 pub use self::transaction_ids::{OPEN_IDS, OpenIds};
 pub use crate::counter::{CountRule, CountState, Numbers};
 pub use crate::digest::Columns;
@@ -621,6 +623,11 @@ pub trait KvTxn: Send {
     fn view(&self) -> View;
     /// Plain reads see what they saw then: a cursor goes on after other statements.
     fn look_from(&mut self, view: View);
+    /// Keeps `view` readable while later statements take newer snapshots. It must be the present view, or one that is held already.
+    fn hold_snapshot(&mut self, view: View) -> SnapshotHold {
+        let _ = view;
+        SnapshotHold::default()
+    }
     /// What [`KvTxn::begin_statement`] resets. A statement that runs nested statements saves it.
     fn statement_state(&self) -> StatementState {
         StatementState { view: self.view(), glances: false, insists: false, unbroken_locks: false }

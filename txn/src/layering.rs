@@ -162,7 +162,7 @@ fn find_cycle(sources: Sources<'_>) -> Vec<String> {
 }
 
 fn assert_no_cycle(package: &str) {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(package).join("src");
+    let directory = Path::new("..").join(package).join("src");
     let cycle = find_cycle(&|file| std::fs::read_to_string(directory.join(file)).ok());
     assert!(cycle.is_empty(), "an import cycle in {package}:\n{}", cycle.join("\n"));
 }

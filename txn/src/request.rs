@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use meridian_clock::Timestamp;
+use meridian_clock::thresholds::REQUEST_READ_BYTES;
 use meridian_replication::api::{NodeId, NotLeaseholder, RangeDescriptor, RangeId};
 use meridian_storage::mvcc::{AttemptId, Direction, Export, ExportPage};
 use meridian_storage::{Key, Span};
@@ -126,6 +127,54 @@ impl Reads {
     pub fn is_empty(&self) -> bool {
         self.points.is_empty() && self.spans.is_empty()
     }
+
+    /// Whether one request may carry them all.
+    pub(crate) fn fit_one_request(&self) -> bool {
+        let points = self.points.iter().map(PointRead::wire_bytes);
+        points.chain(self.spans.iter().map(SpanRead::wire_bytes)).sum::<usize>() <= REQUEST_READ_BYTES.get()
+    }
+
+    /// The same reads in their order, in parts that each fit one request and have at most `spans_max` spans.
+    pub(crate) fn into_parts(self, spans_max: usize) -> Vec<Reads> {
+        let (mut parts, mut part, mut bytes) = (Vec::new(), Reads::default(), 0);
+        let mut make_room = |part: &mut Reads, more: usize| {
+            if !part.is_empty() && (bytes + more > REQUEST_READ_BYTES.get() || part.spans.len() >= spans_max) {
+                parts.push(std::mem::take(part));
+                bytes = 0;
+            }
+            bytes += more;
+        };
+        for point in self.points {
+            make_room(&mut part, point.wire_bytes());
+            part.points.push(point);
+        }
+        for span in self.spans {
+            make_room(&mut part, span.wire_bytes());
+            part.spans.push(span);
+        }
+        parts.push(part);
+        parts
+    }
+}
+
+/// Approximate bytes of a read in a message, beside its keys and its program.
+const READ_OVERHEAD_BYTES: usize = 64;
+
+impl PointRead {
+    fn wire_bytes(&self) -> usize {
+        READ_OVERHEAD_BYTES + self.key.len()
+    }
+}
+
+impl SpanRead {
+    fn wire_bytes(&self) -> usize {
+        scan_wire_bytes(&self.span, self.program.as_ref())
+    }
+}
+
+/// Approximate bytes of a scan in a message. Scans that share a program in memory each carry a copy there.
+pub(crate) fn scan_wire_bytes(span: &Span, program: Option<&Bytes>) -> usize {
+    READ_OVERHEAD_BYTES + span.start.len() + span.end.len() + program.map_or(0, Bytes::len)
 }
 
 /// C4: what the newest version of a key must be where a write lands.
@@ -552,6 +601,6 @@ mod tests {
             .with::<Record>()
             .with::<Status>()
             .with::<meridian_replication::api::ReplicaRole>()
-            .check(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src/forms.txt"));
+            .check(Path::new("src/forms.txt"));
     }
 }

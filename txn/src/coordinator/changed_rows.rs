@@ -19,12 +19,12 @@ use std::pin::pin;
 
 use meridian_clock::Timestamp;
 use meridian_clock::controls::{self, Control};
+use meridian_clock::thresholds::PAGE_BYTES;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
 use rustc_hash::FxHashSet;
 
 use super::Txn;
-use super::fetch::PAGE_BYTES;
 use crate::api::{Isolation, KvError, RetryCause, RowFate};
 use crate::request::{Header, PointGet, PointReply, RangeScan, Request, Response, ScanReply};
 use crate::router::unexpected;
@@ -139,7 +139,7 @@ impl Txn {
                 span: left.clone(),
                 direction: Direction::Forward,
                 limit_rows: 0,
-                limit_bytes: PAGE_BYTES,
+                limit_bytes: PAGE_BYTES.get(),
                 lock: None,
                 recorded: false,
                 takes_over: false,

@@ -4,6 +4,7 @@
 //! savepoint before it: the writes that depended on it are gone then.
 
 use meridian_clock::Timestamp;
+use meridian_clock::thresholds::EXACT_CONSTRAINT_READS;
 use meridian_storage::key::INDEX_PREFIX_BYTES;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
@@ -12,9 +13,6 @@ use rustc_hash::FxHashSet;
 use crate::api::{Columns, Savepoint};
 use crate::digest::UNTOUCHED;
 use crate::request::{PointRead, SpanRead};
-
-/// With more point reads than this, those of each index are replaced by one span in which nothing may be written.
-const POINTS_MAX: usize = 200_000;
 
 /// The reads, each with the position of the write buffer at which it was made.
 #[derive(Debug, Default)]
@@ -26,7 +24,7 @@ pub struct ConstraintReads {
 impl ConstraintReads {
     /// Records a point read.
     pub fn add_point(&mut self, position: u64, read: PointRead) {
-        if self.points.len() >= POINTS_MAX {
+        if self.points.len() >= EXACT_CONSTRAINT_READS.get() {
             self.coarsen();
         }
         self.points.push((position, read));

@@ -7,6 +7,7 @@ use futures::future::join_all;
 use meridian_clock::Timestamp;
 use meridian_clock::controls::{self, Control};
 use meridian_clock::heavy;
+use meridian_clock::thresholds::{PAGE_BYTES, SPILLED_PAGE_INTENTS};
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
 use smallvec::SmallVec;
@@ -14,16 +15,12 @@ use tokio::time::Instant;
 
 use super::Txn;
 use super::row_locks::LockCheck;
-use super::spilled_reads::PAGE_INTENTS;
 use super::trips::{ParallelTrips, send_read, send_validations};
 use crate::api::{Columns, Fingerprint, Get, Got, Isolation, KvError, LockStrength, LockWait, Locking, Page, RetryCause, Scan};
 use crate::digest::{self, UNTOUCHED};
 use crate::leaseholder::{RangeState, covered, raw_columns, rest, span_of};
 use crate::request::{Header, PointGet, PointRead, PointReply, RangeScan, Reads, Request, Response, ScanReply, SpanRead, SpilledRow};
 use crate::router::{Backoff, Route, SendError, unexpected};
-
-/// The default page.
-pub(super) const PAGE_BYTES: u64 = 1 << 20;
 
 /// A point read on its way.
 struct Wanted {
@@ -343,19 +340,19 @@ impl Txn {
             return Ok(());
         }
         let since = Instant::now();
-        let outcome =
-            if self.wrote_bulk { Box::pin(self.ask_validity_in_parts(reads, at)).await } else { self.ask_validity(reads, at).await };
+        let is_large = self.wrote_bulk || !reads.fit_one_request();
+        let outcome = if is_large { Box::pin(self.ask_validity_in_parts(reads, at)).await } else { self.ask_validity(reads, at).await };
         self.gateway.waits.validations.add(since);
         outcome
     }
 
-    /// The spans of a large transaction may take a leaseholder longer than one request may last.
-    async fn ask_validity_in_parts(&mut self, Reads { mut points, spans }: Reads, at: Timestamp) -> Result<(), KvError> {
-        let part = VALIDATED_SPANS.max(spans.len() / VALIDATION_PARTS_MAX);
-        for spans in spans.chunks(part) {
-            self.ask_validity(Reads { points: std::mem::take(&mut points), spans: spans.to_vec() }, at).await?;
+    /// The reads may not fit into one message, and the spans of a large transaction may take a leaseholder longer than one request may last.
+    async fn ask_validity_in_parts(&mut self, reads: Reads, at: Timestamp) -> Result<(), KvError> {
+        let spans_max = if self.wrote_bulk { VALIDATED_SPANS.max(reads.spans.len() / VALIDATION_PARTS_MAX) } else { usize::MAX };
+        for part in reads.into_parts(spans_max) {
+            self.ask_validity(part, at).await?;
         }
-        if points.is_empty() { Ok(()) } else { self.ask_validity(Reads { points, spans: Vec::new() }, at).await }
+        Ok(())
     }
 
     async fn ask_validity(&mut self, reads: Reads, at: Timestamp) -> Result<(), KvError> {
@@ -449,10 +446,14 @@ impl Txn {
         let mut page = Page::default();
         let mut left = Some(scan.span.clone()).filter(|s| !s.is_empty());
         let (mut bytes, mut moved_to) = (0u64, Timestamp::ZERO);
-        let bytes_max = if scan.limit_bytes == 0 { PAGE_BYTES } else { scan.limit_bytes };
+        let bytes_max = if scan.limit_bytes == 0 { PAGE_BYTES.get() } else { scan.limit_bytes };
         let mut deleted_ahead = 0;
         while let Some(span) = left {
-            let limit = if scan.limit_rows == 0 { PAGE_INTENTS } else { (scan.limit_rows + deleted_ahead as u64).min(PAGE_INTENTS) };
+            let limit = if scan.limit_rows == 0 {
+                SPILLED_PAGE_INTENTS.get()
+            } else {
+                (scan.limit_rows + deleted_ahead as u64).min(SPILLED_PAGE_INTENTS.get())
+            };
             let spilled = if has_spilled { Box::pin(self.scan_spilled(&span, scan.direction, explicit, limit)).await? } else { None };
             let (asked, spilled) = spilled.as_ref().map_or((&span, &[][..]), |spilled| (&spilled.span, &spilled.rows[..]));
             let mut request = range_scan(&scan, asked, lock, overlay && !there, page.rows.len() as u64, bytes_max - bytes);

@@ -66,6 +66,11 @@ impl KvTxn for Txn {
         }
     }
 
+    fn hold_snapshot(&mut self, View(_, at): View) -> crate::api::SnapshotHold {
+        let moves_on = self.options.isolation == Isolation::ReadCommitted && self.options.as_of.is_none();
+        if moves_on { self.held_snapshots.hold(at) } else { Default::default() }
+    }
+
     fn glance(&mut self, on: bool) {
         self.glances = on;
     }

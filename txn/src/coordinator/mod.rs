@@ -39,6 +39,7 @@ mod fetch;
 pub(crate) mod fill;
 mod forget;
 mod forwarding;
+mod held_snapshots;
 mod kv_txn;
 pub(crate) mod notifications;
 pub(crate) mod object_locks;
@@ -168,6 +169,7 @@ pub(crate) struct Txn {
     read_ts: Timestamp,
     /// Tells the garbage collector that the transaction reads at `read_ts`, until it is over.
     open: Option<Open>,
+    held_snapshots: held_snapshots::HeldSnapshots,
     buffer: WriteBuffer,
     /// What `buffer` takes of the node's memory.
     buffer_charge: Charge,
@@ -248,6 +250,7 @@ impl Txn {
             read_ts: options.as_of.unwrap_or(now),
             state: if open.is_some() { State::Open } else { State::Done },
             open,
+            held_snapshots: Default::default(),
             started: now,
             attempt,
             restarts: 0,
@@ -353,6 +356,7 @@ impl Txn {
     fn read_at(&mut self, at: Timestamp) {
         self.read_ts = at;
         if let Some(open) = &mut self.open {
+            self.held_snapshots.register(&self.gateway.protection, &self.gateway.clock);
             open.move_to(at);
         }
     }
@@ -504,6 +508,7 @@ impl Txn {
             self.gateway.router.registry.leave(self.attempt);
         }
         self.open = None;
+        self.held_snapshots = Default::default();
         self.lock_log.clear();
         self.session_locks = None;
     }

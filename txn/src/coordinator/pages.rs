@@ -13,10 +13,11 @@
 use std::pin::pin;
 
 use futures::future::join_all;
+use meridian_clock::thresholds::{PAGE_BYTES, REQUEST_READ_BYTES, SCANS_PER_REQUEST};
 use meridian_storage::Span;
 
 use super::Txn;
-use super::fetch::{LockedRows, PAGE_BYTES, range_scan};
+use super::fetch::{LockedRows, range_scan};
 use super::row_locks::LockCheck;
 use super::trips::{ParallelTrips, send_read};
 use crate::api::{KvError, Page, Scan};
@@ -24,9 +25,6 @@ use crate::leaseholder::{covered, span_of};
 use crate::request::{RangeScan, Request, Response, ScanReply};
 use crate::router::{Route, SendError, unexpected};
 use meridian_clock::{Timestamp, heavy, stop, trace};
-
-/// Scans of one request.
-const SCANS_MAX: usize = 256;
 
 impl Txn {
     /// See `KvTxn::scan_parts`.
@@ -185,9 +183,7 @@ impl Txn {
         while !groups.is_empty() {
             let (router, header, parallel) = (self.gateway.router.clone(), self.header(), ParallelTrips::default());
             groups.iter().for_each(|(route, _)| self.count(route));
-            let first =
-                |group: &[(usize, RangeScan)]| Request::Scans { scans: group.iter().take(SCANS_MAX).map(|(_, s)| s.clone()).collect() };
-            let sent = groups.iter().map(|(route, group)| (route, first(group)));
+            let sent = groups.iter().map(|(route, group)| (route, first_scans(group)));
             let answers = self
                 .guarded(pin!(async {
                     Ok(join_all(sent.map(|(route, request)| send_read(&router, false, route, &header, request, &parallel))).await)
@@ -222,7 +218,7 @@ impl Txn {
             return None;
         }
         let route = self.gateway.router.route_now(&scan.span.start)?;
-        let bytes = if scan.limit_bytes == 0 { PAGE_BYTES } else { scan.limit_bytes };
+        let bytes = if scan.limit_bytes == 0 { PAGE_BYTES.get() } else { scan.limit_bytes };
         let request = RangeScan { recorded: self.records_reads() || self.insists, ..range_scan(scan, &scan.span, None, false, 0, bytes) };
         (!scan.span.is_empty() && route.span.covers(&scan.span)).then_some((route, request))
     }
@@ -236,4 +232,15 @@ impl Txn {
         let rows = self.take_page(request, &stretch, reply, LockCheck::None, &mut moved_to)?;
         Ok(Page { rows, resume, handed })
     }
+}
+
+/// The request for as many of the first scans as fit into one, and for one at least.
+fn first_scans(group: &[(usize, RangeScan)]) -> Request {
+    let mut bytes = 0;
+    let has_room = |scan: &&RangeScan| {
+        let has_room = bytes < REQUEST_READ_BYTES.get();
+        bytes += crate::request::scan_wire_bytes(&scan.span, scan.program.as_ref());
+        has_room
+    };
+    Request::Scans { scans: group.iter().map(|(_, scan)| scan).take(SCANS_PER_REQUEST.get()).take_while(has_room).cloned().collect() }
 }

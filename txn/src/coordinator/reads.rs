@@ -10,6 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use meridian_clock::Timestamp;
 use meridian_clock::controls::{self, Control};
+use meridian_clock::thresholds::{EXACT_READS, MERGED_READ_SPANS};
 use meridian_storage::key::INDEX_PREFIX_BYTES;
 use meridian_storage::mvcc::{AttemptId, Direction};
 use meridian_storage::{Key, Span};
@@ -20,11 +21,6 @@ use super::row_locks::{LockCheck, RowLock};
 use crate::api::{Columns, Known, LockStrength};
 use crate::digest::{self, Digest, UNTOUCHED};
 use crate::request::{PointRead, Reads, SpanRead, VersionId};
-
-/// With more reads than this, neighbours are drawn together ([`ReadSet::coarsen`]). Rows that the transaction has locked do not count.
-const READS_MAX: usize = 200_000;
-/// About this many spans are left then.
-const STRETCHES: usize = 4096;
 
 /// A key as read.
 #[derive(Clone, Debug)]
@@ -337,7 +333,7 @@ impl ReadSet {
     }
 
     fn make_room(&mut self) {
-        if self.unlocked + self.spans.len() >= READS_MAX {
+        if self.unlocked + self.spans.len() >= EXACT_READS.get() {
             self.coarsen();
         }
     }
@@ -349,12 +345,12 @@ impl ReadSet {
         let mut all: Vec<(Span, Timestamp)> = unkept.map(|(key, p)| (Span::point(key.clone()), p.valid_at)).collect();
         all.extend(self.spans.drain(..).map(|read| (read.span, read.valid_at)));
         all.sort_unstable_by(|a, b| a.0.cmp(&b.0));
-        let together = all.len() / STRETCHES + 1;
+        let together = all.len() / MERGED_READ_SPANS.get() + 1;
         let of_one_index = |a: &Key, b: &Key| a.iter().zip(b).take(INDEX_PREFIX_BYTES).all(|(a, b)| a == b);
         let mut members = 0;
         for (span, valid_at) in all {
             // With reads from thousands of indexes, spans of different indexes are drawn together, too.
-            let everywhere = self.spans.len() > 2 * STRETCHES;
+            let everywhere = self.spans.len() > 2 * MERGED_READ_SPANS.get();
             if members < together
                 && let Some(last) = self.spans.last_mut()
                 && (everywhere || of_one_index(&last.span.start, &span.start) || span.start < last.span.end)
@@ -490,7 +486,7 @@ mod tests {
     #[test]
     fn what_is_locked_takes_no_room() {
         let mut reads = ReadSet::default();
-        for n in 0..READS_MAX + 10 {
+        for n in 0..EXACT_READS.get() + 10 {
             reads.locked_row(key(1, n), version(1), 0, &ALL, true, LOCK).unwrap();
         }
         let other = key(2, 0);
@@ -500,7 +496,7 @@ mod tests {
         reads.locked(&other, &ALL, Some(version(1)), Some(&Bytes::from_static(b"v")), LOCK).unwrap();
         assert!(!reads.any_plain());
         reads.forget_plain();
-        assert_eq!(reads.len(), READS_MAX + 11);
+        assert_eq!(reads.len(), EXACT_READS.get() + 11);
     }
 
     #[test]
@@ -508,11 +504,16 @@ mod tests {
         let mut reads = ReadSet::default();
         let locked = key(1, 7);
         reads.locked(&locked, &ALL, None, None, LOCK).unwrap();
-        for n in 0..READS_MAX + 5 {
+        for n in 0..EXACT_READS.get() + 5 {
             read(&mut reads, &key(1 + (n % 2) as u8, 10 * n), if n == 500 { 3 } else { 4 });
         }
-        assert!(reads.spans.len() <= STRETCHES + 2 && reads.unlocked == 5, "{} stretches, {} points", reads.spans.len(), reads.unlocked);
-        for n in (0..READS_MAX).step_by(100) {
+        assert!(
+            reads.spans.len() <= MERGED_READ_SPANS.get() + 2 && reads.unlocked == 5,
+            "{} stretches, {} points",
+            reads.spans.len(),
+            reads.unlocked
+        );
+        for n in (0..EXACT_READS.get()).step_by(100) {
             let key = key(1 + (n % 2) as u8, 10 * n);
             let of = reads.spans.iter().filter(|read| read.span.contains(&key)).collect::<Vec<_>>();
             assert!(
@@ -522,7 +523,10 @@ mod tests {
             );
         }
         let between = reads.spans.windows(2).all(|pair| pair[0].span.end <= pair[1].span.start);
-        assert!(between && !reads.spans.iter().any(|read| read.span.contains(&key(1, 10 * READS_MAX))), "nothing between two indexes");
+        assert!(
+            between && !reads.spans.iter().any(|read| read.span.contains(&key(1, 10 * EXACT_READS.get()))),
+            "nothing between two indexes"
+        );
         assert!(reads.point(&locked).is_some_and(|point| point.is_locked()));
         let due = reads.to_validate(Timestamp::from_raw(9), &|_| false, true, false);
         assert_eq!((due.points.len(), due.spans.len()), (6, reads.spans.len()));

@@ -2,6 +2,7 @@
 //!
 //! Such a transaction notes only which keys it has read, not their values. Its snapshot can move to the present if none of them was written since.
 
+use meridian_clock::thresholds::EXACT_SNAPSHOT_READS;
 use meridian_storage::key::INDEX_PREFIX_BYTES;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
@@ -11,8 +12,6 @@ use crate::api::{Columns, Isolation, KvError, Scan};
 use crate::digest::UNTOUCHED;
 use crate::request::{Reads, SpanRead};
 
-/// Reads that are noted one by one. Later reads widen one span for each index.
-const EXACT_MAX: usize = 256;
 /// Indexes that get a span of their own.
 const INDEXES_MAX: usize = 256;
 
@@ -26,7 +25,7 @@ pub(super) struct SnapshotReads {
 
 impl SnapshotReads {
     pub fn note(&mut self, start: &Key, end: Option<&Key>) {
-        if self.exact.len() < EXACT_MAX {
+        if self.exact.len() < EXACT_SNAPSHOT_READS.get() {
             return self.exact.push((start.clone(), end.cloned()));
         }
         let of_index = |span: &Span| span.start.get(..INDEX_PREFIX_BYTES) == start.get(..INDEX_PREFIX_BYTES);
@@ -99,7 +98,7 @@ mod tests {
         let keys: Vec<Key> = (0..10_000).map(|n| key(1 + 2 * (n % 2) as u8, n * 7919 % 10_000)).collect();
         keys.iter().for_each(|key| reads.note(key, None));
         let spans: Vec<Span> = reads.spans().collect();
-        assert_eq!(spans.len(), EXACT_MAX + 2);
+        assert_eq!(spans.len(), EXACT_SNAPSHOT_READS.get() + 2);
         assert!(keys.iter().all(|key| spans.iter().any(|span| span.contains(key))));
         assert!(!spans.iter().any(|span| span.contains(&key(2, 5))));
     }

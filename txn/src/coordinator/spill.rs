@@ -19,6 +19,7 @@ use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _};
 use meridian_clock::controls::{self, Control};
 use meridian_clock::memory::Charge;
+use meridian_clock::thresholds::SPILLED_SPANS;
 use meridian_storage::key::{INDEX_PREFIX_BYTES, TABLE_PREFIX};
 use meridian_storage::{Key, Span, Version};
 
@@ -43,8 +44,6 @@ const REQUEST_BYTES: usize = 512 << 10;
 const REQUEST_LOCKS: usize = 2048;
 /// Requests of one spill that are on their way at a time.
 const REQUESTS_AT_ONCE: usize = 3;
-/// With more spans than this, one span around all of them is resolved or rolled back.
-const SPANS_MAX: usize = 256;
 /// The first key of users' tables.
 pub(super) const TABLES_START: &[u8] = &[TABLE_PREFIX, 0, 0, 0, 2];
 
@@ -98,7 +97,7 @@ fn span_around(first: &[u8], last: &[u8]) -> Span {
 /// Disjoint spans that cover `spans`, and not many.
 fn merged(mut spans: Vec<Span>) -> Vec<Span> {
     spans.sort_unstable();
-    let is_many = spans.len() > SPANS_MAX;
+    let is_many = spans.len() > SPILLED_SPANS.get();
     spans.dedup_by(|next, kept| {
         let joins = is_many || next.start <= kept.end;
         if joins && next.end > kept.end {

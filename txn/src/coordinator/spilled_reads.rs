@@ -13,9 +13,6 @@ use crate::leaseholder::covered;
 use crate::request::{Request, Response, SpilledPage, SpilledRow};
 use crate::router::{Backoff, SendError, unexpected};
 
-/// Intents that one page looks at.
-pub(super) const PAGE_INTENTS: u64 = 16_384;
-
 /// The spilled writes in the first part of a scan's span.
 pub(super) struct SpilledStretch {
     pub span: Span,

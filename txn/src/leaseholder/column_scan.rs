@@ -6,6 +6,7 @@
 
 use bytes::Bytes;
 use meridian_clock::Timestamp;
+use meridian_clock::thresholds::REQUEST_VISITS;
 use meridian_storage::mvcc::{self, Direction};
 use meridian_storage::{Key, Span};
 
@@ -13,7 +14,7 @@ use super::Leaseholders;
 use super::cache::columns::{Known, Packed, Piece};
 use super::paced::gives_up;
 use super::range::RangeState;
-use super::stretch::{Stretch, VISITS_MAX, hash_output, rest};
+use super::stretch::{Stretch, hash_output, rest};
 use crate::api::{KvError, Needs, Packer, Program};
 use crate::digest::Hasher;
 use crate::request::{RangeScan, storage_error};
@@ -65,7 +66,7 @@ impl Progress<'_> {
     }
 
     fn is_enough(&self) -> bool {
-        self.bytes.max(self.program.handed_bytes()) >= self.scan.limit_bytes || self.visits >= VISITS_MAX
+        self.bytes.max(self.program.handed_bytes()) >= self.scan.limit_bytes || self.visits >= REQUEST_VISITS.get()
     }
 
     fn run_block(&mut self, packed: &Packed) -> Result<(), KvError> {

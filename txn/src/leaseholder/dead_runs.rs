@@ -1,13 +1,12 @@
 //! Runs of deleted rows: those that a scan steps over because the cache has them ([`super::cache::dead`]), and those that it finds.
 
 use meridian_clock::Timestamp;
+use meridian_clock::thresholds::DEAD_RUN_ROWS;
 use meridian_storage::mvcc::{Direction, VersionRef};
 use meridian_storage::{Key, Span};
 
 use super::cache::dead::DEAD_MIN;
 
-/// At least this many deleted rows must follow a live one to be noted.
-const LATER_MIN: usize = 32;
 /// The most runs that one scan notes.
 const NOTED_MAX: usize = 8;
 
@@ -94,7 +93,7 @@ impl<'a> RunFinder<'a> {
     /// Notes the present run, up to `before` or to the end of the part.
     fn end_run(&mut self, before: Option<&[u8]>, is_whole: bool) {
         let least = match (self.met_live, self.part.after) {
-            (true, _) => LATER_MIN,
+            (true, _) => DEAD_RUN_ROWS.get(),
             // It joins the runs on both sides.
             (false, Some(_)) if is_whole => 1,
             (false, _) => DEAD_MIN,

@@ -64,7 +64,7 @@ impl Leaseholders {
         let known = |attempt: AttemptId| fates.iter().rev().find(|(other, _)| *other == attempt).map(|(_, known)| *known);
         let decide = |intent: IntentHead| reading(intent, known(intent.attempt), header.attempt, at);
         let merged = Merged { reader: self.reader(), decide: &decide, stopped_at: Cell::new(None) };
-        let portion = if scan.limit_rows > 0 { Portion::latched() } else { Portion::PAGE };
+        let portion = if scan.limit_rows > 0 { Portion::latched() } else { Portion::page() };
         let program = self.program(scan.program.as_ref())?;
         let stretch =
             run(&Source::Merged(&merged), scan, &Skip { begin: begin.cloned(), ..Skip::default() }, at, portion, program, &mut |_, _| {

@@ -5,6 +5,7 @@
 use bytes::Bytes;
 use meridian_clock::Timestamp;
 use meridian_clock::controls::{self, Control};
+use meridian_clock::thresholds::NEIGHBOUR_POINTS;
 use meridian_replication::api::RangeReplica;
 use meridian_storage::mvcc::{self, AttemptId, Direction};
 use meridian_storage::{Key, Reader, Span};
@@ -28,8 +29,6 @@ use crate::request::{Header, PointGet, PointRead, PointReply, RangeScan, Reads, 
 
 /// Points looked at under one hold of the range's mutex.
 const POINTS_AT_ONCE: usize = 128;
-/// A request for at most this many points keeps the neighbours of each. A request for more is mostly a join, which uses its own rows only.
-const FEW_POINTS: usize = 16;
 
 impl Leaseholders {
     /// Plain point reads at the header's snapshot: of `gets` from `replies.len()` on, up to the next locking one or [`POINTS_AT_ONCE`]. `Err`: what
@@ -61,7 +60,7 @@ impl Leaseholders {
                 looks.push((key, inner.cache.look(key, at)));
             }
         }
-        let (few, mut has_intents) = (looks.len() <= FEW_POINTS, false);
+        let (few, mut has_intents) = (looks.len() <= NEIGHBOUR_POINTS.get(), false);
         let reader = self.reader();
         // Intents before versions (see `range`).
         for n in 0..looks.len() {
@@ -261,7 +260,7 @@ impl Leaseholders {
         replies: &mut Vec<PointReply>,
     ) -> Result<(), Blocked> {
         let (gets, attempt) = (&gets[replies.len()..], header.attempt);
-        if gets.len() > FEW_POINTS {
+        if gets.len() > NEIGHBOUR_POINTS.get() {
             let looks = self.lock_free_points(state, header, gets)?;
             if !looks.is_empty() {
                 return self.read_locked_points(state, attempt, looks, replies);
@@ -391,7 +390,7 @@ impl Leaseholders {
                 }
                 let stretch = self
                     .program(scan.program.as_ref())
-                    .and_then(|p| run(&Source::Engine(reader), scan, &Skip::default(), at, Portion::PAGE, p, &mut |_, _| Verdict::Take));
+                    .and_then(|p| run(&Source::Engine(reader), scan, &Skip::default(), at, Portion::page(), p, &mut |_, _| Verdict::Take));
                 (self.removals() == removals).then(|| stretch.map(|s| Response::Page(scan_reply(s, at, Vec::new(), Timestamp::ZERO))))
             }
             Request::Scans { scans } => {

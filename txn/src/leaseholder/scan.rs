@@ -137,7 +137,7 @@ impl Leaseholders {
             (Some(pieces), Some(program)) => self.run_in_columns(state, scan, pieces, at, program),
             (_, program) => {
                 // Only with a limit is there a latch.
-                let portion = if scan.limit_rows > 0 { Portion::latched() } else { Portion::PAGE };
+                let portion = if scan.limit_rows > 0 { Portion::latched() } else { Portion::page() };
                 run(&Source::Engine(self.reader()), scan, skip, at, portion, program, &mut |_, _| Verdict::Take)
             }
         }
@@ -197,7 +197,7 @@ impl Leaseholders {
     fn run_kept(&self, scan: &RangeScan, kept: &Kept, part: Option<Span>, at: Timestamp) -> Result<Stretch, KvError> {
         let (program, part) = (self.program(scan.program.as_ref())?, part.map(|span| RangeScan { span, ..scan.clone() }));
         let read = part.as_ref().unwrap_or(scan);
-        let mut stretch = run(&Source::Runs(kept), read, &Skip::default(), at, Portion::PAGE, program, &mut |_, _| Verdict::Take)?;
+        let mut stretch = run(&Source::Runs(kept), read, &Skip::default(), at, Portion::page(), program, &mut |_, _| Verdict::Take)?;
         stretch.newest = stretch.newest.max(kept.newest);
         if let Some(part) = &part {
             stretch.resume = after(&scan.span, scan.direction, &covered(&part.span, scan.direction, stretch.resume.as_ref()));

@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use meridian_clock::thresholds::REQUEST_VISITS;
 use meridian_clock::{Timestamp, heavy};
 use meridian_storage::mvcc::{self, Direction, Intent, IntentHead, IntentReading, VersionRef};
 use meridian_storage::{Key, Reader, Span, StorageError};
@@ -15,8 +16,6 @@ use crate::api::{Handed, KvError, Program};
 use crate::digest::{self, Hasher};
 use crate::request::RangeScan;
 
-/// A stretch ends after this many rows looked at, however few came out, so that one request never keeps a worker for long.
-pub(super) const VISITS_MAX: usize = 100_000;
 /// How long a heavy statement keeps writers out for one stretch.
 const LATCHED_MAX: Duration = Duration::from_millis(5);
 /// Rows between two looks at the time.
@@ -30,15 +29,18 @@ pub(super) struct Portion {
 }
 
 impl Portion {
-    /// A page.
-    pub const PAGE: Portion = Portion { visits: VISITS_MAX, until: None };
     /// All there is.
     pub const ALL: Portion = Portion { visits: usize::MAX, until: None };
+
+    /// A page.
+    pub fn page() -> Self {
+        Portion { visits: REQUEST_VISITS.get(), until: None }
+    }
 
     /// A portion for a request that holds a latch meanwhile. On a thread of low priority it may take any time, and a program may compute for long over each
     /// row.
     pub fn latched() -> Self {
-        Portion { until: heavy::is_heavy().then(|| Instant::now() + LATCHED_MAX), ..Portion::PAGE }
+        Portion { until: heavy::is_heavy().then(|| Instant::now() + LATCHED_MAX), ..Portion::page() }
     }
 
     fn is_over(&self, visits: usize) -> bool {

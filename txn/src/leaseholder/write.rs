@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use meridian_clock::Timestamp;
 use meridian_clock::controls::{self, Control};
+use meridian_clock::thresholds::BULK_CHECK_ROWS;
 use meridian_replication::api::Lease;
 use meridian_storage::key::INDEX_PREFIX_BYTES;
 use meridian_storage::mvcc::{self, AttemptId, Intent, LockPortion, Version};
@@ -171,7 +172,7 @@ impl Leaseholders {
         }
         let mut batch = Batch::new();
         let portion = fresh.first().map_or(0, |write| portion_of(write));
-        if fresh.len() >= BULK_FROM && fresh.iter().all(|write| portion_of(write) == portion) {
+        if fresh.len() >= BULK_CHECK_ROWS.get() && fresh.iter().all(|write| portion_of(write) == portion) {
             let like = Intent { attempt, anchor: anchor.clone(), ts: need, value: None, portion };
             mvcc::put_intents(
                 &mut batch,
@@ -225,7 +226,7 @@ impl Leaseholders {
     ) -> Result<Option<Untouched>, Blocked> {
         let (Some(first @ Write { landing: Landing::Fresh(_), .. }), Some(last)) = (writes.first(), writes.last()) else { return Ok(None) };
         let is_of_portion = |write: &Write| write.landing == first.landing && write.value.is_some();
-        if writes.len() < BULK_FROM || !writes.iter().all(is_of_portion) || !writes.is_sorted_by(|a, b| a.key < b.key) {
+        if writes.len() < BULK_CHECK_ROWS.get() || !writes.iter().all(is_of_portion) || !writes.is_sorted_by(|a, b| a.key < b.key) {
             return Ok(None);
         }
         let lease = state.lease_at(at)?;
@@ -472,7 +473,7 @@ impl Leaseholders {
     ) -> Result<SmallVec<[Found; 4]>, Blocked> {
         if !self.are_many(writes) {
             // A few keys are looked up faster than their span.
-            let is_mostly_known = known.iter().filter(|known| known.is_none()).count() < BULK_FROM;
+            let is_mostly_known = known.iter().filter(|known| known.is_none()).count() < BULK_CHECK_ROWS.get();
             return self.newest_among(writes, known, if is_mostly_known { Look::All } else { self.look(state, header, writes)? });
         }
         // New rows with ascending keys go where nothing is, though their other entries do not.
@@ -504,7 +505,7 @@ impl Leaseholders {
 
     /// Which versions matter to a landing of many rows.
     fn look(&self, state: &RangeState, header: &Header, writes: &[Write]) -> Result<Look, Blocked> {
-        if writes.len() < BULK_FROM {
+        if writes.len() < BULK_CHECK_ROWS.get() {
             return Ok(Look::All);
         }
         let keys = || writes.iter().map(|write| &write.key);
@@ -598,8 +599,6 @@ fn of_one_index(a: &Write, b: &Write) -> bool {
 const LOCKS_A_WRITE: usize = 8;
 /// Writes of one commit of which what was written is kept in memory.
 const KEPT_MAX: usize = 1024;
-/// Rows from which on a portion of a bulk load is checked as a whole.
-const BULK_FROM: usize = 16;
 /// Entries of the lock space that one resolution of a span looks at.
 pub(super) const RESOLVE_MAX: usize = 4096;
 /// And about so many bytes.

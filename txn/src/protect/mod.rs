@@ -41,7 +41,7 @@
 //! the floor is at or above both rows, `until` at or below both. All nodes must have the same TTL. After it was raised, reads below
 //! `collected_below` are refused as well: the shorter one may have removed versions there.
 //!
-//! READ COMMITTED counts with the snapshot of its last statement, since nobody says when a statement's cursors are done with. Reads in the past (`AS OF
+//! READ COMMITTED counts with the snapshot of its last statement, and with those that its cursors hold (`SnapshotHold`). Reads in the past (`AS OF
 //! SYSTEM TIME`) count with theirs: one that is newer than the TTL at its beginning may stay open as any other.
 
 #[cfg(test)]

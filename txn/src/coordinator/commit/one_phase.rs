@@ -44,23 +44,25 @@ impl Txn {
         self.renew_relied(at);
         // All reads that are not written, wherever; those here travel along, in case the leaseholder must push.
         let mut elsewhere = self.reads_at(Timestamp::MAX);
+        // Reads that are too large for the request are validated before it, as those of other ranges are.
+        let may_travel = route.is_local() || elsewhere.fit_one_request();
         let here = Reads {
-            points: elsewhere.points.extract_if(.., |p| route.span.contains(&p.key)).collect(),
-            spans: elsewhere.spans.extract_if(.., |s| route.span.covers(&s.span)).collect(),
+            points: elsewhere.points.extract_if(.., |p| may_travel && route.span.contains(&p.key)).collect(),
+            spans: elsewhere.spans.extract_if(.., |s| may_travel && route.span.covers(&s.span)).collect(),
         };
         let due = Reads {
             points: elsewhere.points.iter().filter(|p| p.valid_at < at).cloned().collect(),
             spans: elsewhere.spans.iter().filter(|s| s.valid_at < at).cloned().collect(),
         };
         // All of them go along, not only those that are due: the other node may commit above `at`.
-        let request = match self.on_the_way(route, &elsewhere, surely_first && !due.is_empty()) {
+        let request = match self.on_the_way(route, &elsewhere, may_travel && surely_first && !due.is_empty()) {
             Some(elsewhere) => Request::CheckedOnePhase { elsewhere, at, writes: writes.to_vec(), reads: here },
             None => {
                 if !due.is_empty() {
                     self.stats.validations += 1;
                     Box::pin(self.validate(due, at)).await?;
                 }
-                match elsewhere.points.iter().map(|read| read.valid_at).min().filter(|limit| is_bounded && *limit > at) {
+                match elsewhere.points.iter().map(|read| read.valid_at).min().filter(|limit| may_travel && is_bounded && *limit > at) {
                     Some(limit) => Request::BoundedOnePhase { at, limit, writes: writes.to_vec(), reads: here },
                     None => Request::OnePhase { at, writes: writes.to_vec(), reads: here, remote_reads: !elsewhere.is_empty() },
                 }
