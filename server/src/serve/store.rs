@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use meridian_clock::thresholds;
 use anyhow::{Context, Result, bail};
+use meridian_clock::thresholds;
 use meridian_replication::registry::SET_ASIDE_META_KEY;
 use meridian_storage::encryption::Keyring;
 use meridian_storage::rocks::{self, RocksEngine, RocksOptions, Trouble};

@@ -33,7 +33,7 @@ file_tests! {
     citext_comparison collated_letters collations collections composites conversions_and_collations cube current_of datetimes defaults
     dml dml_targets domains enums errors evaluation_order event_triggers exclusion execute_arguments expression_types extension_edges
     extensions folded_modifiers foreign_key_to_partition from_items fuzzystrmatch grammar hidden_names identity inherited_constraints
-    intarray introspection inverted joins jsonpath large_writes layout_orders locale_ascii locale_indexes locale_language
+    intarray introspection inverted joins jsonpath keys_in_combination large_writes layout_orders locale_ascii locale_indexes locale_language
     locale_partitions locale_sql_ascii loops ltree merge_inheritance merge_moved_rows migrations modifiers_and_order network newer_function_names
     nondeterministic_keys notations_and_types number_limits numbers old_dumps once output_and_input_forms overridden_functions padded_attributes
     parameter_places parameter_types partition_column_order partition_foreign_keys partition_keys_dropped partitions patterns plans publications
@@ -97,4 +97,11 @@ tests_with_switch! {
 tests_with_switch! {
     without_point_plans, "MERIDIAN_NO_POINT_PLANS" = "1";
     dml identity point_statements savepoints sequences table_statistics
+}
+
+// The files with the most kinds of plans and writes, on a node that changes its methods after a few rows.
+tests_with_switch! {
+    low_thresholds, "MERIDIAN_LOW_THRESHOLDS" = "1";
+    aggregates dml exclusion inverted joins keys_in_combination migrations nondeterministic_keys partition_foreign_keys subqueries
+    triggers_and_keys triggers_order
 }

@@ -518,7 +518,7 @@ mod tests {
             .with::<routine::Mode>()
             .with::<crate::catalog::user_objects::ObjectBody>()
             .with::<crate::catalog::snapshot::ColumnStatistics>()
-            .check(&std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("src/catalog/forms.txt"));
+            .check(std::path::Path::new("src/catalog/forms.txt"));
     }
 
     fn schema() -> SchemaDescriptor {

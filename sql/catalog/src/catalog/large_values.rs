@@ -18,7 +18,7 @@ pub const SINCE: Version = Version::SPILLED_WRITES;
 /// The id of the hidden index. No descriptor lists it.
 pub const INDEX: u32 = 1 << 30;
 /// A value of more bytes is stored apart.
-pub const INLINE_BYTES_MAX: usize = 8 << 10;
+pub const INLINE_BYTES_MAX: usize = meridian_clock::thresholds::INLINE_BYTES.usual();
 
 /// The bytes behind the row's part of a chunk's key.
 const SUFFIX_BYTES: usize = 8;

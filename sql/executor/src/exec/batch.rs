@@ -1,6 +1,8 @@
 //! A batch of rows: what operators hand each other, so that an async boundary is crossed once per thousand rows.
 
 pub use crate::plan::node::BATCH_ROWS;
+use meridian_clock::thresholds;
+
 use crate::types::{Datum, limits};
 
 /// Bytes of a batch, about, at most.
@@ -40,7 +42,7 @@ impl RowBatch {
     }
     /// Whether it is time to hand it on.
     pub fn is_full(&self) -> bool {
-        self.len >= BATCH_ROWS || self.is_wide()
+        self.len >= thresholds::BATCH_ROWS.get() || self.is_wide()
     }
     /// Whether it has too many bytes to take more rows, judging by its last row.
     #[inline]

@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use meridian_clock::thresholds;
 use meridian_storage::Span;
 use meridian_storage::row::{ColumnValue, references};
 use meridian_txn::api::KvError;
@@ -26,7 +27,7 @@ use crate::plan::node::RowChecks;
 use crate::types::Datum;
 
 /// Rows of a batch, until it is known that there are many.
-pub const BULK_ROWS: usize = 4096;
+pub const BULK_ROWS: usize = thresholds::BULK_LOAD_ROWS.usual();
 /// Bytes of a batch in memory, about.
 const BATCH_BYTES: usize = 4 << 20;
 /// Bytes of entries that are laid in one request at most, and after which a batch that is laid goes out.
@@ -91,7 +92,7 @@ impl BulkWriter {
         }
         self.bytes += value::row_size(row);
         self.rows.push(std::mem::take(row));
-        Ok(self.rows.len() >= BULK_ROWS || self.bytes >= BATCH_BYTES)
+        Ok(self.rows.len() >= thresholds::BULK_LOAD_ROWS.get() || self.bytes >= BATCH_BYTES)
     }
 
     /// Writes what is buffered, of a load that goes on.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use meridian_clock::memory::{Budget, Charge, Level};
+use meridian_clock::thresholds::WORK_MEM_CAP;
 
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::limits;
@@ -43,6 +44,7 @@ impl MemoryBudget {
     }
     /// A budget of `limit` bytes that is part of a node's.
     pub fn within(node: Arc<Budget>, limit: usize) -> Self {
+        let limit = limit.min(WORK_MEM_CAP.get());
         MemoryBudget { shared: Arc::new(Shared { used: AtomicUsize::new(0), node: Some(node) }), limit }
     }
     /// Bytes that are held now.

@@ -8,6 +8,8 @@
 
 use std::sync::Arc;
 
+use meridian_clock::thresholds::{self, Threshold};
+
 use super::context::ExecContext;
 use super::eval::{EvalCx, eval};
 use super::{walk, weight};
@@ -17,8 +19,7 @@ use crate::plan::logical::children_mut;
 use crate::plan::node::{AggregateCall, Node, Plan, Scan};
 use crate::plan::routine::Callee;
 
-/// Plans that cost less are run as they are: they have few rows, and a copy would cost more than it spares.
-const COST_MIN: f64 = if cfg!(test) { 0.0 } else { 10.0 };
+const SETTLED_PLAN_COST: Threshold<f64> = thresholds::SETTLED_PLAN_COST.lowered_if(cfg!(test));
 /// Deeper expressions are left alone: a copy of them wants more stack than there may be.
 const DEPTH_MAX: usize = 100;
 
@@ -112,7 +113,7 @@ fn may_run_routine(node: &Node) -> bool {
 
 /// Whether something in `plan` can be settled for a run.
 pub fn can_settle(plan: &Plan) -> bool {
-    if plan.cost < COST_MIN {
+    if plan.cost < SETTLED_PLAN_COST.get() {
         return false;
     }
     let (mut found, mut depth, mut changes_settings) = (false, 0, false);

@@ -8,17 +8,18 @@
 
 use std::io::{BufRead, BufReader, BufWriter, Read, Write};
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
 
 use meridian_storage::encryption::TemporaryFile;
+use meridian_storage::engine::{Engine, StorageError};
 
 use super::batch::{BATCH_BYTES, BATCH_ROWS, RowBatch};
 use super::{cancel, value};
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::Datum;
 
-/// Bytes that one query may spill.
+/// A limit for a [`SpillArea`] whose caller knows no better one. Sessions take `temp_file_limit`.
 pub const DEFAULT_SPILL_BYTES: u64 = 16 * 1024 * 1024 * 1024;
 
 /// Temporary files that all queries of this process have open, and may have: they count against its limit of open files.
@@ -68,10 +69,18 @@ struct Usage {
     bytes: AtomicU64,
 }
 
+/// Where temporary files lie.
+#[derive(Debug)]
+struct Place {
+    directory: PathBuf,
+    /// The store on the same disk.
+    store: OnceLock<Weak<dyn Engine>>,
+}
+
 /// Where a query spills, and how much it may.
 #[derive(Clone, Debug)]
 pub struct SpillArea {
-    directory: Arc<PathBuf>,
+    place: Arc<Place>,
     used: Arc<Usage>,
     /// Bytes at most.
     pub limit: u64,
@@ -80,7 +89,12 @@ pub struct SpillArea {
 impl SpillArea {
     /// Spilling into `directory`, at most `limit` bytes.
     pub fn new(directory: impl Into<PathBuf>, limit: u64) -> Self {
-        SpillArea { directory: Arc::new(directory.into()), used: Arc::default(), limit }
+        SpillArea { place: Arc::new(Place { directory: directory.into(), store: OnceLock::new() }), used: Arc::default(), limit }
+    }
+
+    /// Has this area and its copies fail with `53100` where `store` would refuse a write, so that they leave its disk's reserve free.
+    pub fn keep_reserve_of(&self, store: &Arc<dyn Engine>) {
+        let _ = self.place.store.set(Arc::downgrade(store));
     }
 
     /// The same directory and limit for another query.
@@ -108,7 +122,7 @@ impl SpillArea {
     }
 
     fn new_file(&self) -> Result<TemporaryFile> {
-        tempfile::tempfile_in(&*self.directory).and_then(TemporaryFile::new).map_err(io_error)
+        tempfile::tempfile_in(&self.place.directory).and_then(TemporaryFile::new).map_err(io_error)
     }
 
     fn charge(&self, bytes: u64) -> Result<()> {
@@ -119,7 +133,13 @@ impl SpillArea {
                 format!("temporary file size exceeds temp_file_limit ({}kB)", self.limit / 1024),
             ));
         }
-        Ok(())
+        match self.place.store.get().and_then(Weak::upgrade).map(|store| store.admit_proposal(bytes)) {
+            Some(Err(StorageError::DiskFull(why))) => {
+                Err(SqlError::new(SqlState::DISK_FULL, "could not write to a temporary file: the disk is nearly full").detail(why))
+            }
+            // Any other fault of the store is for its writers to report.
+            _ => Ok(()),
+        }
     }
 }
 

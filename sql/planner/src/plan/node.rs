@@ -19,7 +19,7 @@ use crate::functions::terms::Question;
 use crate::types::{DataType, Datum};
 
 /// Rows that operators hand each other at a time, at most.
-pub const BATCH_ROWS: usize = 1024;
+pub const BATCH_ROWS: usize = meridian_clock::thresholds::BATCH_ROWS.usual();
 
 /// One output column.
 #[derive(Clone, Debug)]

@@ -6,7 +6,7 @@
 //! [`fill`] does that online, beside those who change rows. Writers already maintain the index, readers do not use it yet, and nothing is locked.
 //! `meridian_txn`'s `leaseholder::fill` explains why the two cannot disagree: an entry is written only if nobody has touched its key since the snapshot
 //! in which its row was read. In a unique index, the key may have been touched for the sake of another row. The rows of such entries are read once more,
-//! some at a time, in transactions that lock them ([`backfill_chunk`]). All rows go this way while the cluster has nodes that cannot fill.
+//! some at a time, in transactions that lock them ([`try_backfill_rows`]). All rows are locked in this way while the cluster has nodes that cannot fill.
 //!
 //! [`fill_inside`] fills an index in the transaction that makes it. Nobody else maintains that index, so the rows must be the same when the transaction
 //! commits: they are locked, or validated.
@@ -19,6 +19,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::try_join_all;
+use meridian_clock::thresholds::{BACKFILL_ROWS, INVERTED_BACKFILL_ROWS};
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
 use meridian_txn::api::{Columns, Expect, Get, Got, LockStrength, LockWait, Locking};
@@ -40,10 +41,6 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::plan::node::{Derived, Extent, Node, OutputColumn, Plan, RowChecks, RowLock, Scan, within_partitions};
 use crate::types::Datum;
 
-/// Rows of one chunk.
-const CHUNK_ROWS: u64 = 2000;
-/// The same for an inverted index, where a row has many entries.
-const CHUNK_ROWS_OF_TERMS: u64 = 200;
 /// Bytes of entries that are written in one step, and how many steps are under way at a time.
 const PORTION_BYTES: usize = 512 << 10;
 const PORTIONS: usize = 3;
@@ -315,39 +312,82 @@ pub async fn backfill_chunk(
     cx: &mut ExecContext<'_>,
 ) -> Result<Option<Span>> {
     let filling = Filling::new(table, index)?;
-    let writer = &filling.writer;
     let lock = Locking { strength: LockStrength::Share, wait: cx.lock_wait(LockWait::Block(None)) };
     let (rows, rest) = match chunk {
         Chunk::Stretch(span) => {
-            let limit = if filling.layout().terms.is_empty() { CHUNK_ROWS } else { CHUNK_ROWS_OF_TERMS };
-            first_rows(writer, span, limit, lock, cx).await?
+            let limit = if filling.layout().terms.is_empty() { BACKFILL_ROWS.get() } else { INVERTED_BACKFILL_ROWS.get() };
+            first_rows(&filling.writer, span, limit, lock, cx).await?
         }
         Chunk::Rows(keys) => {
-            let gets = keys.iter().map(|key| Get { key: key.clone(), columns: Columns::All, lock: Some(lock) }).collect();
-            let mut rows = Vec::with_capacity(keys.len());
-            let mut got = cx.get(gets).await?;
-            cx.load_answers(&keys, &mut got, &writer.reader, true).await?;
-            for (key, got) in keys.iter().zip(got) {
-                if let Got::Value(Some(value)) = got {
-                    rows.push(writer.decode(key, &value)?);
-                }
-            }
-            (rows, None)
+            let got = lock_keys(&keys, lock, cx).await?;
+            (decode_rows(&filling.writer, &keys, got, cx).await?, None)
         }
     };
-    let mut entries: Vec<(Vec<Datum>, Vec<Entry>)> = Vec::with_capacity(rows.len());
-    let calls = computes_with_calls(checks);
-    for row in &rows {
+    let entries = entries_of(&filling, &rows, checks, cx).await?;
+    write_missing(&filling, entries, cx).await.map(|()| rest)
+}
+
+/// [`backfill_chunk`] for rows by key, without a wait while it holds a lock: a writer of the table could be chosen as the victim of that deadlock.
+/// If a row or an entry is busy, it writes nothing and returns that key. It does wait for a single row, so that a busy row is indexed in the end.
+pub async fn try_backfill_rows(
+    table: &Arc<RelationDescriptor>,
+    index: u32,
+    checks: &RowChecks,
+    keys: &[Key],
+    cx: &mut ExecContext<'_>,
+) -> Result<Option<Key>> {
+    let filling = Filling::new(table, index)?;
+    let first_busy = |keys: &[Key], got: &[Got]| keys.iter().zip(got).find(|(_, got)| **got == Got::Skipped).map(|(key, _)| key.clone());
+    let wait = if keys.len() == 1 { cx.lock_wait(LockWait::Block(None)) } else { LockWait::SkipLocked };
+    let got = lock_keys(keys, Locking { strength: LockStrength::Share, wait }, cx).await?;
+    if let Some(busy) = first_busy(keys, &got) {
+        return Ok(Some(busy));
+    }
+    let rows = decode_rows(&filling.writer, keys, got, cx).await?;
+    let entries = entries_of(&filling, &rows, checks, cx).await?;
+    let unique = unique_keys(&entries);
+    let got = lock_keys(&unique, Locking { strength: LockStrength::Update, wait: LockWait::SkipLocked }, cx).await?;
+    if let Some(busy) = first_busy(&unique, &got) {
+        return Ok(Some(busy));
+    }
+    write_missing(&filling, entries, cx).await.map(|()| None)
+}
+
+async fn lock_keys(keys: &[Key], lock: Locking, cx: &mut ExecContext<'_>) -> Result<Vec<Got>> {
+    cx.get(keys.iter().map(|key| Get { key: key.clone(), columns: Columns::All, lock: Some(lock) }).collect()).await
+}
+
+/// The rows that a locking read of `keys` has found.
+async fn decode_rows(writer: &TableWriter, keys: &[Key], mut got: Vec<Got>, cx: &mut ExecContext<'_>) -> Result<Vec<Vec<Datum>>> {
+    cx.load_answers(keys, &mut got, &writer.reader, true).await?;
+    let values = keys.iter().zip(got).filter_map(|(key, got)| if let Got::Value(Some(value)) = got { Some((key, value)) } else { None });
+    values.map(|(key, value)| writer.decode(key, &value)).collect()
+}
+
+/// Rows with their entries in the new index.
+type IndexedRows = Vec<(Vec<Datum>, Vec<Entry>)>;
+
+async fn entries_of(filling: &Filling<'_>, rows: &[Vec<Datum>], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<IndexedRows> {
+    let (mut entries, calls) = (Vec::with_capacity(rows.len()), computes_with_calls(checks));
+    for row in rows {
         let Some(row) = filling.indexed_row(row, checks, calls, cx).await? else { continue };
         let mut of_row = Vec::with_capacity(1);
-        writer.put_entries(filling.at, &row, true, &mut of_row)?;
+        filling.writer.put_entries(filling.at, &row, true, &mut of_row)?;
         entries.push((row.into_owned(), of_row));
         // Terms of long texts take their time.
         cx.cancel.go_on().await?;
     }
+    Ok(entries)
+}
+
+fn unique_keys(entries: &IndexedRows) -> Vec<Key> {
+    entries.iter().flat_map(|(_, of_row)| of_row).filter(|entry| entry.unique).map(|entry| entry.key.clone()).collect()
+}
+
+/// Writes the entries that the index lacks.
+async fn write_missing(filling: &Filling<'_>, entries: IndexedRows, cx: &mut ExecContext<'_>) -> Result<()> {
     let mut known = UniqueKeys::default();
-    let unique = entries.iter().flat_map(|(_, of_row)| of_row).filter(|e| e.unique).map(|e| e.key.clone()).collect();
-    writer.learn(unique, &mut known, cx).await?;
+    filling.writer.learn(unique_keys(&entries), &mut known, cx).await?;
     for (row, of_row) in entries {
         for entry in of_row {
             if entry.unique {
@@ -365,5 +405,5 @@ pub async fn backfill_chunk(
             cx.put(entry.key, entry.value, Expect::AsRead)?;
         }
     }
-    Ok(rest)
+    Ok(())
 }

@@ -15,7 +15,7 @@ use meridian_storage::encoding::{Order, read_bytes};
 
 use super::finding::{Damage, Problem};
 use super::table::{CheckedTable, Pages};
-use super::{Output, Pass, STEP_ROWS, push_record};
+use super::{CHECK_STEP_ROWS, Output, Pass, push_record};
 use crate::error::{Result, SqlError};
 use crate::exec::backfill::sorted::SortedEntries;
 use crate::exec::context::ExecContext;
@@ -137,7 +137,7 @@ impl Pass for EntriesPass {
     }
 
     async fn compare(&mut self, sorted: &mut SortedEntries, found: &mut Vec<Damage>, cx: &mut ExecContext<'_>) -> Result<bool> {
-        for _ in 0..STEP_ROWS {
+        for _ in 0..CHECK_STEP_ROWS.get() {
             if let Some(pages) = self.pages.as_mut().filter(|_| self.stored.is_empty()) {
                 match pages.next(cx).await? {
                     Some(page) => self.stored = page.into(),

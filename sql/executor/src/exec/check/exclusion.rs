@@ -14,7 +14,7 @@ use meridian_storage::Key;
 
 use super::finding::{Damage, Problem};
 use super::table::CheckedTable;
-use super::{Output, Pass, STEP_ROWS, push_record};
+use super::{CHECK_STEP_ROWS, Output, Pass, push_record};
 use crate::error::{Result, SqlError};
 use crate::exec::backfill::sorted::{EntrySorter, SortedEntries};
 use crate::exec::context::ExecContext;
@@ -151,7 +151,7 @@ impl Pass for ExclusionPass {
     }
 
     async fn compare(&mut self, sorted: &mut SortedEntries, found: &mut Vec<Damage>, cx: &mut ExecContext<'_>) -> Result<bool> {
-        for _ in 0..STEP_ROWS {
+        for _ in 0..CHECK_STEP_ROWS.get() {
             let Some((key, entry)) = sorted.next()? else {
                 let Some(next_round) = self.next_round.take() else { return Ok(false) };
                 self.forget_kept();

@@ -16,7 +16,7 @@ use meridian_storage::Key;
 
 use super::finding::{Damage, Problem};
 use super::table::CheckedTable;
-use super::{Output, Pass, STEP_ROWS, push_record};
+use super::{CHECK_STEP_ROWS, Output, Pass, push_record};
 use crate::catalog::terms::ordinal_of;
 use crate::error::Result;
 use crate::exec::backfill::sorted::SortedEntries;
@@ -158,7 +158,7 @@ impl Pass for ForeignKeyPass {
     }
 
     async fn compare(&mut self, sorted: &mut SortedEntries, found: &mut Vec<Damage>, _: &mut ExecContext<'_>) -> Result<bool> {
-        for _ in 0..STEP_ROWS {
+        for _ in 0..CHECK_STEP_ROWS.get() {
             let Some((record, rest)) = sorted.next()? else { return Ok(false) };
             let mut after = &rest[..];
             let period = self.coverage.as_ref().map(|coverage| value::decode_key(&mut after, coverage.ty, false)).transpose()?;

@@ -36,6 +36,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use meridian_clock::thresholds::CHECK_STEP_ROWS;
 use meridian_storage::Key;
 
 use self::finding::{Damage, Problem};
@@ -46,9 +47,6 @@ use super::dml::index_calls::computes_with_calls;
 use crate::catalog::descriptor::{IndexDescriptor, IndexState};
 use crate::error::Result;
 use crate::types::Datum;
-
-/// Rows, index entries or sort records that one step handles.
-const STEP_ROWS: usize = 1024;
 
 /// One pass over a table.
 #[async_trait]
@@ -61,7 +59,7 @@ trait Pass: Send {
         None
     }
 
-    /// Goes through the next [`STEP_ROWS`] sorted records. Returns whether more work is left.
+    /// Goes through the next [`CHECK_STEP_ROWS`] sorted records. Returns whether more work is left.
     async fn compare(&mut self, sorted: &mut SortedEntries, found: &mut Vec<Damage>, cx: &mut ExecContext<'_>) -> Result<bool>;
 }
 

@@ -8,7 +8,7 @@ use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
 use meridian_txn::api::{Columns, Scan};
 
-use super::STEP_ROWS;
+use super::CHECK_STEP_ROWS;
 use crate::catalog::colocation::Buckets;
 use crate::catalog::descriptor::{IndexDescriptor, RelationDescriptor, TableDescriptor};
 use crate::catalog::keys::{index_prefix, partition_prefix};
@@ -143,7 +143,7 @@ impl Pages {
     /// The next page of keys and values, which may be empty. `None` at the end.
     pub async fn next(&mut self, cx: &mut ExecContext<'_>) -> Result<Option<Vec<(Key, Bytes)>>> {
         let Some(span) = self.0.pop_front() else { return Ok(None) };
-        let (direction, columns, limit_rows) = (Direction::Forward, Columns::All, STEP_ROWS as u64);
+        let (direction, columns, limit_rows) = (Direction::Forward, Columns::All, CHECK_STEP_ROWS.get() as u64);
         let page = cx.scan(Scan { span, direction, columns, limit_rows, limit_bytes: 0, program: None, lock: None }).await?;
         if let Some(rest) = page.resume {
             self.0.push_front(rest);

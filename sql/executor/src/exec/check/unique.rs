@@ -12,7 +12,7 @@ use meridian_storage::Key;
 
 use super::finding::{Damage, Problem};
 use super::table::CheckedTable;
-use super::{Output, Pass, STEP_ROWS, push_record};
+use super::{CHECK_STEP_ROWS, Output, Pass, push_record};
 use crate::catalog::descriptor::PARTITION_NUMBER;
 use crate::error::Result;
 use crate::exec::backfill::sorted::SortedEntries;
@@ -53,7 +53,7 @@ impl Pass for UniquePass {
     }
 
     async fn compare(&mut self, sorted: &mut SortedEntries, found: &mut Vec<Damage>, _: &mut ExecContext<'_>) -> Result<bool> {
-        for _ in 0..STEP_ROWS {
+        for _ in 0..CHECK_STEP_ROWS.get() {
             let Some((record, row)) = sorted.next()? else { return Ok(false) };
             let unique = record.slice(..record.len() - row.len());
             match &self.last {

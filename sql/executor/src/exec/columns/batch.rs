@@ -2,10 +2,12 @@
 
 use std::sync::{Arc, LazyLock};
 
+use meridian_clock::thresholds::BATCH_ROWS;
+
 use super::column::Column;
 use super::operand::{View, ordinals};
 use super::{Builder, NONE, Rows};
-use crate::exec::batch::{BATCH_ROWS, RowBatch};
+use crate::exec::batch::RowBatch;
 use crate::exec::value;
 use crate::plan::expr::Expr;
 use crate::types::Datum;
@@ -231,7 +233,7 @@ impl Rest {
     /// The next rows of it.
     pub fn take(&mut self) -> Option<RowBatch> {
         let (columns, from) = self.0.take()?;
-        let to = columns.len.min(from + BATCH_ROWS);
+        let to = columns.len.min(from + BATCH_ROWS.get());
         let rows = columns.rows(from, to);
         if to < columns.len {
             self.0 = Some((columns, to));

@@ -2,6 +2,7 @@
 //!
 //! It takes the form of its first value and keeps it for as long as the others are alike; one that is not makes it a list of datums.
 
+use meridian_clock::thresholds::DICTIONARY_TRIAL_ROWS;
 use rustc_hash::FxHashMap;
 
 use super::column::{Column, Kind, Strings, Values, text, truth_code};
@@ -11,8 +12,6 @@ use crate::types::Datum;
 
 /// A column pays for a dictionary if it has at most one different value in so many rows.
 const ROWS_A_CODE: usize = 4;
-/// After so many rows a column that has a different value in every second one is given up.
-const ROWS_TRIED: usize = 512;
 
 /// See above.
 #[derive(Debug, Default)]
@@ -250,7 +249,7 @@ impl Codes {
 
     /// The code of a new value, unless there are too many.
     fn next(&mut self) -> Option<u16> {
-        let too_many = self.values == self.most || self.codes.len() >= ROWS_TRIED && self.values > self.codes.len() / 2;
+        let too_many = self.values == self.most || self.codes.len() >= DICTIONARY_TRIAL_ROWS.get() && self.values > self.codes.len() / 2;
         if too_many {
             return None;
         }

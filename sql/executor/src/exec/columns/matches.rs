@@ -9,6 +9,8 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use meridian_clock::thresholds::{self, Threshold};
+
 use super::keys::{Keys, WordMap, Words};
 use super::operand::{Operand, ordinals, select};
 use super::{Builder, ColumnBatch, NONE};
@@ -19,10 +21,8 @@ use crate::plan::expr::Expr;
 use crate::plan::node::JoinKind;
 use crate::types::Datum;
 
-/// Pairs that are looked at together.
-const PAIRS_MAX: usize = if cfg!(test) { 16 } else { 8192 };
-/// Pairs of a row that a semi join looks at first.
-const PAIRS_FIRST: usize = if cfg!(test) { 2 } else { 4 };
+const JOIN_PAIRS: Threshold<usize> = thresholds::JOIN_PAIRS.lowered_if(cfg!(test));
+const SEMI_JOIN_FIRST_PAIRS: Threshold<usize> = thresholds::SEMI_JOIN_FIRST_PAIRS.lowered_if(cfg!(test));
 
 /// In which order the matches of a row come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -206,8 +206,8 @@ impl Probe {
 
     /// Pairs where the keys alone decide.
     fn matching(&mut self, table: &Matches, pads: bool) -> (Vec<u32>, Vec<u32>) {
-        let (mut left, mut right) = (Vec::with_capacity(PAIRS_MAX), Vec::with_capacity(PAIRS_MAX));
-        while self.row < self.left.len && left.len() < PAIRS_MAX {
+        let (mut left, mut right) = (Vec::with_capacity(JOIN_PAIRS.get()), Vec::with_capacity(JOIN_PAIRS.get()));
+        while self.row < self.left.len && left.len() < JOIN_PAIRS.get() {
             let row = self.row as u32;
             let mut candidate = match self.candidate.take() {
                 Some(candidate) => candidate,
@@ -220,7 +220,7 @@ impl Probe {
                     found
                 }
             };
-            while candidate != NONE && left.len() < PAIRS_MAX {
+            while candidate != NONE && left.len() < JOIN_PAIRS.get() {
                 left.push(row);
                 right.push(candidate);
                 candidate = table.next[candidate as usize];
@@ -244,9 +244,9 @@ impl Probe {
     /// The next pairs with equal keys.
     fn pairs(&mut self, table: &Matches) -> Pairs {
         let mut pairs = Pairs::default();
-        while self.row < self.left.len && pairs.left.len() < PAIRS_MAX {
+        while self.row < self.left.len && pairs.left.len() < JOIN_PAIRS.get() {
             let mut candidate = self.candidate.take().unwrap_or_else(|| table.find(self.words.get(self.row)));
-            while candidate != NONE && pairs.left.len() < PAIRS_MAX {
+            while candidate != NONE && pairs.left.len() < JOIN_PAIRS.get() {
                 pairs.left.push(self.row as u32);
                 pairs.right.push(candidate);
                 candidate = table.next[candidate as usize];
@@ -297,10 +297,10 @@ impl Probe {
     fn deciding(&mut self, table: &Matches, exists: bool, residual: &Expr, cx: &mut EvalCx<'_>) -> Result<Vec<u32>> {
         let begun = self.row;
         let (mut open, most) = match self.open.take() {
-            Some(open) => (open, PAIRS_MAX),
-            None => (self.begin(table), PAIRS_FIRST),
+            Some(open) => (open, JOIN_PAIRS.get()),
+            None => (self.begin(table), SEMI_JOIN_FIRST_PAIRS.get()),
         };
-        let share = (PAIRS_MAX / open.left.len().max(1)).clamp(1, most);
+        let share = (JOIN_PAIRS.get() / open.left.len().max(1)).clamp(1, most);
         let (mut left, mut right) = (Vec::new(), Vec::new());
         for place in &open.left {
             let next = &mut open.next[*place as usize];
@@ -334,7 +334,7 @@ impl Probe {
 
     /// The rows at hand, with their first candidates.
     fn begin(&self, table: &Matches) -> Open {
-        let rows = self.row..self.left.len.min(self.row + PAIRS_MAX / PAIRS_FIRST);
+        let rows = self.row..self.left.len.min(self.row + JOIN_PAIRS.get() / SEMI_JOIN_FIRST_PAIRS.get());
         let next: Vec<u32> = rows.map(|row| table.find(self.words.get(row))).collect();
         let left = (0..next.len() as u32).filter(|place| next[*place as usize] != NONE).collect();
         Open { matched: vec![false; next.len()], next, left }

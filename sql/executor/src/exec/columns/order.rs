@@ -11,6 +11,8 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
+use meridian_clock::thresholds::{self, Threshold};
+
 use super::batch::Slot;
 use super::column::{Column, Kind, Values};
 use super::{Builder, ColumnBatch, NONE};
@@ -20,8 +22,7 @@ use crate::exec::memory::Reservation;
 use crate::exec::relational::sort::Order;
 use crate::types::{Datum, ordering};
 
-/// At least this many rows are sorted together, however little memory there is.
-const ROWS_MIN: usize = if cfg!(test) { 16 } else { 1024 };
+const SORTED_TOGETHER_ROWS: Threshold<usize> = thresholds::SORTED_TOGETHER_ROWS.lowered_if(cfg!(test));
 
 /// Rows that are `keys ++ payload`, as long as they fit into memory.
 pub struct Sorting {
@@ -41,7 +42,7 @@ impl Sorting {
         // Memory for the copies that are made in the end, and for the row numbers that are sorted.
         let fits = self.reservation.grow(batch.size() + 16 * batch.len);
         self.batches.push(batch.compact());
-        fits || self.batches.iter().map(|batch| batch.len).sum::<usize>() < ROWS_MIN
+        fits || self.batches.iter().map(|batch| batch.len).sum::<usize>() < SORTED_TOGETHER_ROWS.get()
     }
 
     /// Whether there is no row.

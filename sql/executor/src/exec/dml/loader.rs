@@ -4,6 +4,8 @@
 
 use std::sync::Arc;
 
+use meridian_clock::thresholds::BATCH_ROWS;
+
 use super::checks::calls_functions;
 use super::row_writer::{RowWriter, is_view};
 use super::writer::TableWriter;
@@ -15,7 +17,7 @@ use crate::exec::copy::{BulkWriter, at_line};
 use crate::exec::trigger::{self, TableInUse};
 use crate::exec::{value, walk};
 use crate::plan::expr::Expr;
-use crate::plan::node::{BATCH_ROWS, RowChecks};
+use crate::plan::node::RowChecks;
 use crate::plan::routine::{is_routine, is_volatile_call};
 use crate::types::Datum;
 
@@ -125,7 +127,7 @@ impl RowLoader {
         }
         self.waiting_bytes += value::row_size(row);
         self.waiting.push((line, std::mem::take(row)));
-        if self.writes_at_once || self.waiting.len() >= BATCH_ROWS || self.waiting_bytes >= WAITING_BYTES_MAX {
+        if self.writes_at_once || self.waiting.len() >= BATCH_ROWS.get() || self.waiting_bytes >= WAITING_BYTES_MAX {
             self.flush(cx).await?;
         }
         Ok(())

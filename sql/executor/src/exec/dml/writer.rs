@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use meridian_clock::controls::{self, Control};
+use meridian_clock::thresholds::LINEAR_KNOWN_KEYS;
 use meridian_txn::api::{Columns, Expect, Get, Got, LockStrength};
 use rustc_hash::FxHashMap;
 
@@ -61,11 +62,8 @@ enum ByKey<'e> {
 }
 
 impl<'e> ByKey<'e> {
-    /// Up to this many entries are searched one by one, which is faster than hashing.
-    const FEW: usize = 16;
-
     fn new(entries: &'e [Entry]) -> Self {
-        if entries.len() <= Self::FEW {
+        if entries.len() <= LINEAR_KNOWN_KEYS.get() {
             ByKey::Few(entries)
         } else {
             ByKey::Many(entries.iter().map(|entry| (&entry.key, entry)).collect())

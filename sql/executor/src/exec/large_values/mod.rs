@@ -8,10 +8,10 @@
 //! ```
 //! Chunks are written in the transaction of their row, so every snapshot has the chunks that its rows refer to, and no others.
 //!
-//! **(L1) A reader gets the value that its version of the row refers to.** Each chunk has the tag of its value. A locking read can return a row that is
+//! **(LV1) A reader gets the value that its version of the row refers to.** Each chunk has the tag of its value. A locking read can return a row that is
 //! newer than the snapshot. The tags then differ, and the reader locks the chunks, which returns their newest versions.
 //!
-//! **(L2) A writer knows the references of the row that it replaces.** It has read that row under a lock, and [`LargeValues`] has kept them.
+//! **(LV2) A writer knows the references of the row that it replaces.** It has read that row under a lock, and [`LargeValues`] has kept them.
 
 pub(crate) mod chunks;
 mod dropped;
@@ -23,6 +23,7 @@ mod unused;
 
 use std::sync::{Arc, LazyLock};
 
+use meridian_clock::thresholds;
 use meridian_storage::Key;
 use meridian_storage::row::{ColumnValue, Reference};
 use rustc_hash::FxHashMap;
@@ -33,7 +34,6 @@ pub(crate) use self::load::with_values;
 pub(super) use self::pages::{is_incomplete, may_have_references};
 pub(super) use self::store::{split_new_row, store};
 pub(super) use self::unused::Unused;
-use crate::catalog::large_values::INLINE_BYTES_MAX;
 use crate::types::{DataType, Datum};
 
 /// What a row has in place of a value that the statement does not use. No column with large values has this kind.
@@ -45,7 +45,7 @@ type References = Vec<(u32, Reference)>;
 /// What one execution knows of large values.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LargeValues {
-    /// The references of the rows that it has locked and not written yet (L2).
+    /// The references of the rows that it has locked and not written yet (LV2).
     locked: FxHashMap<Key, References>,
     /// The columns that get placeholders, while an UPDATE or DELETE reads its source.
     pub(in crate::exec) unused: Option<Arc<Unused>>,
@@ -60,5 +60,5 @@ pub(super) fn is_placeholder(datum: &Datum, ty: DataType) -> bool {
 /// The most bytes of a value in a row. Tests lower it with `MERIDIAN_INLINE_BYTES`. Readers do not depend on it.
 fn inline_bytes_max() -> usize {
     static OF_TESTS: LazyLock<Option<usize>> = LazyLock::new(|| std::env::var("MERIDIAN_INLINE_BYTES").ok()?.parse().ok());
-    OF_TESTS.unwrap_or(INLINE_BYTES_MAX)
+    OF_TESTS.unwrap_or(thresholds::INLINE_BYTES.get())
 }

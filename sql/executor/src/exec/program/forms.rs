@@ -15,7 +15,7 @@ use crate::forms::before;
 use crate::functions::{Volatility, all_functions};
 
 fn file(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("src/exec/program").join(name)
+    Path::new("src/exec/program").join(name)
 }
 
 /// A leaseholder of the release before refuses a program with a function that it does not have.

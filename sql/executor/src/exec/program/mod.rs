@@ -32,6 +32,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use meridian_clock::heavy;
+use meridian_clock::thresholds::{self, Threshold};
 use meridian_storage::grown::{self, Writer};
 use meridian_storage::row::has_references;
 use meridian_storage::{Key, Version};
@@ -58,11 +59,9 @@ use crate::plan::logical::any;
 use crate::plan::node::{AggregateCall, AggregatePhase, Extent, Scan, SortKey};
 use crate::types::{DataType, Datum};
 
-/// Groups held at the leaseholder before partial states are sent: the final phase merges any number of them.
-const GROUPS_MAX: usize = if cfg!(test) { 20 } else { 16 * 1024 };
+const LEASEHOLDER_GROUPS: Threshold<usize> = thresholds::LEASEHOLDER_GROUPS.lowered_if(cfg!(test));
 
-/// Rows that are sent as they are go out in pieces of so many bytes.
-const PACKED_BYTES: usize = if cfg!(test) { 100 } else { 16 * 1024 };
+const PACKED_ROWS_BYTES: Threshold<usize> = thresholds::PACKED_ROWS_BYTES.lowered_if(cfg!(test));
 
 /// A program as it travels.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -313,7 +312,7 @@ impl Run {
                 if self.handing.as_ref().is_none_or(|handing| handing.digested) {
                     value::encode_spill(&self.row, &mut self.packed);
                 }
-                if self.packed.len() >= PACKED_BYTES {
+                if self.packed.len() >= PACKED_ROWS_BYTES.get() {
                     put_packed(&mut self.packed, out);
                 }
                 if let Some(handing) = &mut self.handing {
@@ -340,7 +339,7 @@ impl Run {
             None => groups.add(hash, group_key, &prepared.calls).0,
         };
         groups.feed(group, &self.projected, &prepared.calls)?;
-        if groups.len() >= GROUPS_MAX {
+        if groups.len() >= LEASEHOLDER_GROUPS.get() {
             self.flush(out)?;
         }
         Ok(())

@@ -11,7 +11,7 @@ use meridian_storage::Key;
 use meridian_txn::api::{self, BlockProgram, Needs, ProgramError};
 
 use super::block::Block;
-use super::{GROUPS_MAX, PACKED_BYTES, Run, encode_error};
+use super::{LEASEHOLDER_GROUPS, PACKED_ROWS_BYTES, Run, encode_error};
 use crate::error::{Result, SqlError};
 use crate::exec::columns::ColumnBatch;
 use crate::exec::columns::feed::Rows;
@@ -53,7 +53,7 @@ impl Run {
             if self.handing.as_ref().is_none_or(|handing| handing.digested) {
                 for row in &selected {
                     view.columns.iter().for_each(|column| column.encode(*row as usize, &mut self.packed));
-                    if self.packed.len() >= PACKED_BYTES {
+                    if self.packed.len() >= PACKED_ROWS_BYTES.get() {
                         super::put_packed(&mut self.packed, out);
                     }
                 }
@@ -81,11 +81,11 @@ impl Run {
             if self.by_words.is_none() {
                 self.by_words = ByWords::new(prepared.exprs[..prepared.groups].iter().map(Expr::ty));
             }
-            let (ids, _) = grouping.assign(from, GROUPS_MAX, groups, &prepared.calls, self.by_words.as_mut());
+            let (ids, _) = grouping.assign(from, LEASEHOLDER_GROUPS.get(), groups, &prepared.calls, self.by_words.as_mut());
             let rows = Rows { selected: &selected, places: from..from + ids.len(), ids: &ids };
             from = rows.places.end;
             rows.feed(&operands, &prepared.calls, groups)?;
-            if groups.len() >= GROUPS_MAX {
+            if groups.len() >= LEASEHOLDER_GROUPS.get() {
                 self.flush(out)?;
             }
         }

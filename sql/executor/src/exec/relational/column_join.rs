@@ -5,6 +5,8 @@
 
 use std::collections::VecDeque;
 
+use meridian_clock::thresholds::{self, Threshold};
+
 use crate::error::Result;
 use crate::exec::Operator;
 use crate::exec::columns::keys::Keys;
@@ -17,10 +19,8 @@ use crate::plan::expr::Expr;
 use crate::plan::node::{JoinKind, Plan};
 use crate::types::Datum;
 
-/// Sides of fewer rows are not worth columns.
-const FEW: usize = if cfg!(test) { 8 } else { 1000 };
-/// The same where each row meets all of the other side.
-const FEW_WITHOUT_KEY: usize = if cfg!(test) { 8 } else { 64 };
+const COLUMN_JOIN_ROWS: Threshold<usize> = thresholds::COLUMN_JOIN_ROWS.lowered_if(cfg!(test));
+const COLUMN_LOOP_ROWS: Threshold<usize> = thresholds::COLUMN_LOOP_ROWS.lowered_if(cfg!(test));
 
 /// A join, as far as it does not change while it runs.
 pub struct Join<'p> {
@@ -94,7 +94,7 @@ pub struct Read {
 impl ColumnJoin {
     /// Reads the right side.
     pub async fn build(join: &Join<'_>, right: &mut dyn Operator, order: Order, cx: &mut ExecContext<'_>) -> Result<Built> {
-        let least = if join.right_keys.is_empty() { FEW_WITHOUT_KEY } else { FEW };
+        let least = if join.right_keys.is_empty() { COLUMN_LOOP_ROWS.get() } else { COLUMN_JOIN_ROWS.get() };
         let many_left = join.left.rows >= least as f64;
         Self::build_from(join, right, order, (if many_left { 0 } else { least }, Room::Budget), cx).await
     }

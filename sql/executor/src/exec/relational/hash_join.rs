@@ -9,6 +9,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use meridian_clock::thresholds::{RECURSION_TABLE_ROWS, SYSTEM_JOIN_KEYS};
 
 use super::basic::mismatch;
 use super::column_join::{Built, ColumnJoin, Join, Read};
@@ -30,12 +31,6 @@ use crate::plan::node::{JoinKind, Node, Plan};
 use crate::types::Datum;
 
 const NONE: u32 = u32::MAX;
-
-/// A table of no more rows is kept for another round of a recursion.
-const KEPT_ROWS: usize = 10_000;
-
-/// As many keys of one side are told to the other, if that reads a system table.
-const KEYS_TOLD_MAX: usize = 1024;
 
 /// Right rows by key.
 struct JoinTable {
@@ -209,7 +204,7 @@ impl HashJoin {
         while let Some(batch) = self.left.next(shape.left, cx).await? {
             values.extend(subquery::project(&shape.left_keys[at..=at], suspends, &batch, cx).await?.datums);
             self.ahead.push_back(Batch::Rows(batch));
-            if values.len() > KEYS_TOLD_MAX {
+            if values.len() > SYSTEM_JOIN_KEYS.get() {
                 return Ok(());
             }
             cx.cancel.go_on().await?;
@@ -221,7 +216,7 @@ impl HashJoin {
     /// The same the other way, once the right side is known and the left one has not begun.
     fn narrow_left(&mut self, shape: &JoinSpec<'_>) {
         let (Some(table), JoinKind::Inner | JoinKind::Semi) = (&self.table, shape.kind) else { return };
-        if table.keys.len() > KEYS_TOLD_MAX || !self.ahead.is_empty() {
+        if table.keys.len() > SYSTEM_JOIN_KEYS.get() || !self.ahead.is_empty() {
             return;
         }
         if let Some((at, column)) = system_key(shape.left, &shape.left_keys) {
@@ -517,7 +512,7 @@ impl HashJoin {
                     None if shape.kind == JoinKind::Full => self.unmatched = Some(0),
                     None => {
                         let is_whole = matches!(self.source, LeftSource::Operator);
-                        self.whole = self.table.take().filter(|table| is_whole && table.rows.len <= KEPT_ROWS);
+                        self.whole = self.table.take().filter(|table| is_whole && table.rows.len <= RECURSION_TABLE_ROWS.get());
                     }
                 }
             }

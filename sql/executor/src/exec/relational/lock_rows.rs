@@ -17,6 +17,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use meridian_clock::thresholds::FIRST_STEP_ROWS;
 use meridian_storage::Key;
 use meridian_txn::api::{Columns, Get, Got, Isolation, KvError, LockWait, Locking, RetryCause};
 use rustc_hash::FxHashSet;
@@ -38,8 +39,6 @@ use crate::plan::logical::{TABLEOID_COLUMN, has_effects};
 use crate::plan::node::{LockTarget, Node, Plan, ScanLocks};
 use crate::types::Datum;
 
-/// Rows that are read at first for a consumer that wants only a few, and by how much each further step is larger.
-const FIRST_STEP_ROWS: u64 = 16;
 const STEP_GROWTH: u64 = 8;
 
 /// How many rows the consumer will take, so that no more are locked and few more are read.
@@ -61,7 +60,7 @@ impl Pace {
 
     /// The rows to read next for a consumer that wants only a few, after a step of `last` rows (0: none). `None`: a whole batch.
     pub(in crate::exec) fn next_step(self, last: u64) -> Option<u64> {
-        let step = self.wanted.saturating_add(self.wanted / 2).max(FIRST_STEP_ROWS).max(last.saturating_mul(STEP_GROWTH));
+        let step = self.wanted.saturating_add(self.wanted / 2).max(FIRST_STEP_ROWS.get()).max(last.saturating_mul(STEP_GROWTH));
         (step < BATCH_ROWS as u64).then_some(step)
     }
 }

@@ -6,6 +6,7 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use meridian_clock::thresholds::{EXISTENCE_ENTRIES, LOOKUP_BATCH_ROWS};
 use meridian_storage::Key;
 use meridian_storage::mvcc::Direction;
 use meridian_txn::api::{Get, Got, Locking};
@@ -40,11 +41,6 @@ pub struct LookupJoin {
     decided: bool,
     rest: Rest,
 }
-
-/// Rows that the look-ups made together may find, as the planner thinks.
-const FOUND_MAX: f64 = 100_000.0;
-/// Entries that are read where one would do: as many as a leaseholder keeps together in memory. A scan that wants fewer than there are asks the disk.
-const ENOUGH: u64 = 64;
 
 /// Stretches to be read, each once.
 #[derive(Default)]
@@ -114,7 +110,7 @@ impl LookupJoin {
         }
         let lock = scan.lock.map(|l| Locking { strength: l.strength, wait: cx.lock_wait(l.wait) });
         let kept = Kept::of(scan, cx).await?;
-        let most = kept.as_ref().and_then(Kept::entries).or(one.then_some((ENOUGH, Direction::Forward)));
+        let most = kept.as_ref().and_then(Kept::entries).or(one.then_some((EXISTENCE_ENTRIES.get(), Direction::Forward)));
         let mut entries = read_stretches(&access, &asked.stretches, most, lock, cx).await?;
         if !elsewhere.is_empty() {
             let there: FxHashSet<usize> = entries.iter().map(|(number, ..)| *number).collect();
@@ -343,7 +339,7 @@ impl Columnar for LookupJoin {
                             continue;
                         }
                     }
-                    let most = ((FOUND_MAX / found_a_row) as usize).clamp(1, step);
+                    let most = ((LOOKUP_BATCH_ROWS.get() / found_a_row) as usize).clamp(1, step);
                     if batch.len > most {
                         let mut later = batch.clone();
                         later.skip(most);

@@ -9,6 +9,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use meridian_clock::thresholds::{self, Threshold};
 use parking_lot::Mutex;
 
 use super::aggregate::{HashAggregate, SortedAggregate};
@@ -28,8 +29,7 @@ use crate::plan::node::{Aggregate, AggregateCall, AggregatePhase, Node, Plan, So
 use crate::plan::same::same;
 use crate::types::{DataType, Datum};
 
-/// Rows of an input, as the planner thinks, from which on it is sorted for an ORDER BY.
-const ORDERED_FROM_ROWS: f64 = if cfg!(test) { 10.0 } else { 2000.0 };
+const PRESORTED_ROWS: Threshold<f64> = thresholds::PRESORTED_ROWS.lowered_if(cfg!(test));
 /// What a call keeps of a row that it cannot use at once.
 const KEPT_BYTES: f64 = 100.0;
 
@@ -116,7 +116,7 @@ fn is_worth(aggregate: &Aggregate, classes: &[Class], memory: usize) -> bool {
     let is_ordered = classes.len() == 1 && aggregate.calls.iter().any(|call| !call.order.is_empty());
     let keeping = aggregate.calls.iter().filter(|call| wanted(call).is_some()).count();
     let rows = aggregate.input.rows;
-    (is_ordered && rows >= ORDERED_FROM_ROWS) || rows * keeping as f64 * KEPT_BYTES > memory as f64
+    (is_ordered && rows >= PRESORTED_ROWS.get()) || rows * keeping as f64 * KEPT_BYTES > memory as f64
 }
 
 /// Whether an aggregation may be done in this way.

@@ -11,6 +11,7 @@
 use std::collections::VecDeque;
 
 use async_trait::async_trait;
+use meridian_clock::thresholds::{self, STREAMED_WINDOW_OFFSET, Threshold};
 
 use super::basic::mismatch;
 use super::ranks::Numbers;
@@ -27,12 +28,8 @@ use crate::plan::expr::Expr;
 use crate::plan::node::{FrameBound, FrameUnit, Node, Plan, SortKey, WindowCall};
 use crate::types::{DataType, Datum};
 
-/// Rows that a call looks back or ahead at most, if it counts them.
-const LAG_MAX: usize = 1000;
-/// Fewer rows are not handed on while later ones may still change them.
-const LATE_ROWS: usize = if cfg!(test) { 4 } else { 64 };
-/// Rows that wait for the end of their partition before they go to where there is room for any number.
-const WAITING_ROWS: usize = if cfg!(test) { 8 } else { BATCH_ROWS };
+const WINDOW_LATE_ROWS: Threshold<usize> = thresholds::WINDOW_LATE_ROWS.lowered_if(cfg!(test));
+const WINDOW_WAITING_ROWS: Threshold<usize> = thresholds::WINDOW_WAITING_ROWS.lowered_if(cfg!(test));
 
 /// Up to where a call looks, and so when its value is known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,7 +62,7 @@ enum Way {
 /// A constant number of rows.
 fn count(expr: &Expr) -> Option<usize> {
     let Expr::Const { value, .. } = expr else { return None };
-    usize::try_from(value.as_i64()?).ok().filter(|rows| *rows <= LAG_MAX)
+    usize::try_from(value.as_i64()?).ok().filter(|rows| *rows <= STREAMED_WINDOW_OFFSET.get())
 }
 
 impl Way {
@@ -365,7 +362,7 @@ impl RunningWindow {
             if shape.to_peers {
                 let bytes = value::row_size(rows.row(at - 1));
                 self.held.get_or_insert_with(|| cx.memory.reservation()).require(bytes, "The peers of a window's row")?;
-            } else if shape.late == 0 || self.open.len >= LATE_ROWS + 2 * shape.late {
+            } else if shape.late == 0 || self.open.len >= WINDOW_LATE_ROWS.get() + 2 * shape.late {
                 self.pass_on(shape.late, shape, cx)?;
             }
             if self.out.is_full() {
@@ -394,7 +391,7 @@ impl RunningWindow {
         to.datums.extend(self.open.datums.drain(..rows * self.open.width));
         to.len += rows;
         self.open.len -= rows;
-        if self.waiting.len >= WAITING_ROWS {
+        if self.waiting.len >= WINDOW_WAITING_ROWS.get() {
             let rows = std::mem::replace(&mut self.waiting, RowBatch::new(self.open.width));
             self.store.get_or_insert_with(|| RowStore::new(rows.width, &cx.memory, &cx.spill)).push(rows)?;
         }

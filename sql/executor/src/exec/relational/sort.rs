@@ -10,6 +10,7 @@ use std::cmp::Ordering;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use meridian_clock::thresholds::{self, MERGED_RUNS, TOP_SORT_ROWS, Threshold};
 
 use super::basic::mismatch;
 use super::limit::count_of;
@@ -28,12 +29,7 @@ use crate::plan::expr::Expr;
 use crate::plan::node::{Node, Plan, SortKey};
 use crate::types::{DataType, Datum, ordering};
 
-/// Top-N is done in a heap up to this many rows; above, a full sort is cheaper.
-const TOP_ROWS_MAX: u64 = 100_000;
-/// Runs merged at once.
-const MERGE_FANIN: usize = 64;
-/// Rows of a batch in columns that goes out.
-const COLUMN_ROWS: usize = if cfg!(test) { 16 } else { 8192 };
+const SORTED_COLUMN_ROWS: Threshold<usize> = thresholds::SORTED_COLUMN_ROWS.lowered_if(cfg!(test));
 
 /// Direction and NULL placement of one key.
 #[derive(Clone, Copy, Debug)]
@@ -130,8 +126,8 @@ struct Run {
 impl Sorter {
     /// For rows of `width` datums of which the first `orders.len()` are keys; with `limit`, only that many rows are wanted.
     pub fn new(orders: Arc<[Order]>, width: usize, limit: Option<u64>, cx: &ExecContext<'_>) -> Self {
-        let limit = limit.filter(|l| *l <= TOP_ROWS_MAX).map(|l| l as usize);
-        let (reservation, fan_in) = (cx.memory.reservation(), spill::merge_fan_in(MERGE_FANIN));
+        let limit = limit.filter(|l| *l <= TOP_SORT_ROWS.get()).map(|l| l as usize);
+        let (reservation, fan_in) = (cx.memory.reservation(), spill::merge_fan_in(MERGED_RUNS.get()));
         Sorter { orders, width, rows: Vec::new(), reservation, runs: Vec::new(), fan_in, limit, worst: None, area: cx.spill.clone() }
     }
 
@@ -190,7 +186,7 @@ impl Sorter {
             self.spill_run()?;
         }
         let (mut writer, mut rows) = (self.area.create(self.width)?, sorting.finish_with_keys()?);
-        while let Some(part) = rows.next(COLUMN_ROWS) {
+        while let Some(part) = rows.next(SORTED_COLUMN_ROWS.get()) {
             (0..part.len).try_for_each(|row| writer.push_with(|frame| part.encode_row(row, frame)))?;
         }
         self.add_run(writer)
@@ -405,7 +401,7 @@ impl Columnar for Sort {
         let Some(sorted) = &mut self.sorted else { return Ok(None) };
         let wanted = self.left.map_or(usize::MAX, |left| usize::try_from(left).unwrap_or(usize::MAX));
         let batch = match sorted {
-            Sorted::Columns(columns) => columns.next(wanted.min(COLUMN_ROWS)).map(Batch::Columns),
+            Sorted::Columns(columns) => columns.next(wanted.min(SORTED_COLUMN_ROWS.get())).map(Batch::Columns),
             Sorted::Merge(merge) => {
                 let mut batch = RowBatch::with_capacity(plan.columns.len(), wanted.min(BATCH_ROWS));
                 while !batch.is_full() && batch.len < wanted && merge.next_into(keys.len(), &mut batch.datums)? {

@@ -9,6 +9,8 @@
 
 use std::sync::Arc;
 
+use meridian_clock::thresholds::{JOIN_FILTER_NODES, JOIN_FILTER_ROWS};
+
 use super::{PushedProgram, Started};
 use crate::catalog::vector_index::Metric;
 use crate::error::Result;
@@ -40,8 +42,7 @@ enum Wanted {
 
 /// Joins tell this many keys at most.
 pub const KEYS_MAX: usize = 256;
-/// Rows of a scan from which on it is told keys, if so many times as many come out of it as are left by the join.
-const ROWS_MIN: f64 = 10_000.0;
+/// A scan is told keys only if it returns so many times as many rows as the join.
 const FEWER: f64 = 4.0;
 
 /// Takes back what an earlier run of the same join may have told a scan that never began.
@@ -59,8 +60,8 @@ pub fn forget_keys(left: &Plan, key: &Expr, cx: &mut ExecContext<'_>) {
 pub fn tell_keys(left: &Plan, key: &Expr, joined: f64, keys: Vec<Datum>, cx: &mut ExecContext<'_>) {
     let Expr::Column { ordinal, ty } = *key else { return };
     let Some((scan, column)) = origin(left, ordinal) else { return };
-    let is_far = cx.kv.nodes().len() > 1 || cfg!(test);
-    if is_far && scan.rows >= ROWS_MIN && joined * FEWER <= scan.rows && ty.array_type().is_some() {
+    let is_far = cx.kv.nodes().len() >= JOIN_FILTER_NODES.lowered_if(cfg!(test)).get();
+    if is_far && scan.rows >= JOIN_FILTER_ROWS.get() && joined * FEWER <= scan.rows && ty.array_type().is_some() {
         cx.state.bounds.insert(node_id(scan), Bound { value: Expr::Column { ordinal: column, ty }, wanted: Wanted::Among(keys) });
     }
 }

@@ -31,6 +31,9 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use meridian_clock::thresholds::{
+    self, BATCH_ROWS, BATCHED_POINTS_MAX, BATCHED_POINTS_MIN, BATCHED_SPANS, PAGES_BEFORE_COLUMNS, PARALLEL_SCAN_ROWS, Threshold,
+};
 use meridian_storage::key::{Key, Span};
 use meridian_storage::mvcc::Direction;
 use meridian_txn::api::{Columns, Get, Got, LockWait, Locking};
@@ -39,7 +42,7 @@ use self::layout::{EntryReader, IndexLayout, index_of};
 use self::nearest::Nearest;
 use self::pieces::Pieces;
 use self::ranges::Stretch;
-use super::batch::{BATCH_ROWS, RowBatch};
+use super::batch::RowBatch;
 use super::columns::{Batch, Rest};
 use super::context::{ExecContext, table_of};
 use super::dml::reentry::WaitingRows;
@@ -55,20 +58,9 @@ use crate::types::Datum;
 /// The sizes of the pages that come from another region.
 const FAR_PAGE_BYTES_MIN: u64 = 1 << 20;
 const FAR_PAGE_BYTES_MAX: u64 = 8 << 20;
-/// Rows of a table, as ANALYZE counted them, from which it is read in pieces, some at the same time.
-const PIECES_FROM_ROWS: u64 = 50_000;
-/// Rows, as the planner thinks, from which a scan without a filter has a program all the same: only programs read columns.
-const COLUMNS_FROM_ROWS: f64 = if cfg!(test) { 10.0 } else { 2000.0 };
-/// Single entries from which on they are fetched together, and looked at here, instead of each by a program of its own.
-const POINTS_MANY: usize = 16;
-/// Stretches of which the first pages are asked for together.
-const SPANS_TOGETHER: usize = 128;
-/// For a consumer that wants a few rows at a time, this many pages are read as rows before columns are read ahead.
-const PAGES_AS_ROWS: u32 = 4;
+const COLUMN_SCAN_ROWS: Threshold<f64> = thresholds::COLUMN_SCAN_ROWS.lowered_if(cfg!(test));
 /// Rows that are read at first for somebody who locks only some of them.
 const AHEAD_ROWS: u64 = 16;
-/// Entries of one batched get.
-const POINTS_MAX: usize = 1024;
 
 /// State of a `Scan`.
 pub struct ScanOperator {
@@ -235,8 +227,10 @@ impl ScanOperator {
         if scan.reverse {
             stretches.reverse();
         }
-        let in_points =
-            in_points || scan.lock.is_none() && stretches.len() >= POINTS_MANY && stretches.iter().all(|s| matches!(s, Stretch::Point(_)));
+        let in_points = in_points
+            || scan.lock.is_none()
+                && stretches.len() >= BATCHED_POINTS_MIN.get()
+                && stretches.iter().all(|s| matches!(s, Stretch::Point(_)));
         let left = match &scan.limit {
             Some(limit) => count_of(limit, cx).await?,
             None => None,
@@ -254,7 +248,7 @@ impl ScanOperator {
         let mut program = compiled.as_ref().map(PushedProgram::new).transpose()?;
         // A program reads far ahead, unless it yields single rows. One without conditions is sent for its columns alone.
         let is_ahead = cx.pace.wanted < u64::MAX && scan.aggregate.is_none() && (scan.filter.is_none() || starts_small && left.is_none());
-        let later = if is_ahead { program.take().map(|program| (program, PAGES_AS_ROWS)) } else { None };
+        let later = if is_ahead { program.take().map(|program| (program, PAGES_BEFORE_COLUMNS.get())) } else { None };
         if let Some(compiled) = compiled.filter(|_| is_ahead && scan.filter.is_some()) {
             program = Some(PushedProgram::new(&compiled.in_single_rows())?);
         }
@@ -270,8 +264,8 @@ impl ScanOperator {
         }
         let missing = stretches.len();
         // What is read to its end anyway needs no latch that says up to where it was.
-        let is_short = !scan.ranges.is_empty() && estimate < BATCH_ROWS as f64 && cx.pace.wanted == u64::MAX;
-        let page_rows = if is_short && lock.is_none() && left.is_none() { 0 } else { BATCH_ROWS as u64 };
+        let is_short = !scan.ranges.is_empty() && estimate < BATCH_ROWS.get() as f64 && cx.pace.wanted == u64::MAX;
+        let page_rows = if is_short && lock.is_none() && left.is_none() { 0 } else { BATCH_ROWS.get() as u64 };
         // The regions of a table are read side by side: each is a trip.
         let in_parts = lock.is_none() && left.is_none() && crosses_regions(scan);
         // A consumer that wants only a few rows must not cause others to be read.
@@ -283,7 +277,7 @@ impl ScanOperator {
         if is_spread {
             stretches = Box::pin(spread::by_range(stretches, direction, cx)).await?;
         }
-        let is_long = all && program.is_some() && lock.is_none() && left.is_none() && rows >= PIECES_FROM_ROWS;
+        let is_long = all && program.is_some() && lock.is_none() && left.is_none() && rows >= PARALLEL_SCAN_ROWS.get();
         let pieces = match &stretches[..] {
             [_, _, ..] if is_spread && program.is_some() => Some(Pieces::of_ranges(&stretches)),
             [Stretch::Span(span)] if is_long => Pieces::new(span, rows, scan.aggregate.is_some(), cx),
@@ -291,7 +285,7 @@ impl ScanOperator {
             _ => None,
         };
         // On this node a program goes to each stretch by itself. A consumer that wants only a few rows must not cause others to be read.
-        let together = if program.is_none() && lock.is_none() && left.is_none() { SPANS_TOGETHER } else { 1 };
+        let together = if program.is_none() && lock.is_none() && left.is_none() { BATCHED_SPANS.get() } else { 1 };
         let fills_far_pages = to_the_end && page_rows > 0 && access.primary.is_none();
         Ok(Box::new(Started {
             access,
@@ -327,7 +321,7 @@ impl ScanOperator {
 
     /// The program to send along, if it spares rows or bytes and everything in it can be evaluated at the leaseholder. `estimate`: rows of a stretch.
     fn program(&self, scan: &Scan, access: &Access, estimate: f64, cx: &mut ExecContext<'_>) -> Result<Option<ScanProgram>> {
-        let many = || scan.lock.is_none() && scan.limit.is_none() && !scan.reverse && estimate >= COLUMNS_FROM_ROWS;
+        let many = || scan.lock.is_none() && scan.limit.is_none() && !scan.reverse && estimate >= COLUMN_SCAN_ROWS.get();
         let suspends = self.filter_suspends && scan.filter.as_ref().is_some_and(walk::suspends);
         if access.primary.is_some() || suspends || (scan.filter.is_none() && scan.aggregate.is_none() && !many()) {
             return Ok(None);
@@ -411,7 +405,7 @@ impl Started {
     async fn points(&mut self, cx: &mut ExecContext<'_>) -> Result<Vec<(Key, Bytes)>> {
         let lock = if self.access.primary.is_none() { self.lock } else { None };
         let columns = self.access.reader.dependency();
-        let most = usize::try_from(self.lock_rows).unwrap_or(usize::MAX).min(POINTS_MAX);
+        let most = usize::try_from(self.lock_rows).unwrap_or(usize::MAX).min(BATCHED_POINTS_MAX.get());
         let mut keys = Vec::new();
         while let Some(Stretch::Point(key)) = self.stretches.front()
             && keys.len() < most

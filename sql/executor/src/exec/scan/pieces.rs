@@ -8,6 +8,7 @@
 
 use std::collections::VecDeque;
 
+use meridian_clock::thresholds::{GROUPED_PIECE_ROWS, SCAN_PIECE_ROWS};
 use meridian_storage::key::Span;
 use meridian_txn::api::{Page, Scan};
 
@@ -18,10 +19,6 @@ use crate::exec::columns::Batch;
 use crate::exec::context::ExecContext;
 use crate::exec::{program, value};
 
-/// Rows of a piece, about.
-const PIECE_ROWS: u64 = 1 << 18;
-/// The same where only groups come out: each piece has its own, and they are merged.
-const GROUPED_ROWS: u64 = 1 << 20;
 /// Memory of rows that wait, from which on only the front is read.
 const WAITING_BYTES: usize = 64 << 20;
 /// What the pages of one round hold together, about, and what one of them does at most.
@@ -59,7 +56,7 @@ impl Pieces {
         if tasks < 2 {
             return None;
         }
-        let pieces = rows.div_ceil(if are_grouped { GROUPED_ROWS } else { PIECE_ROWS }).min(256) as usize;
+        let pieces = rows.div_ceil(if are_grouped { GROUPED_PIECE_ROWS.get() } else { SCAN_PIECE_ROWS.get() }).min(256) as usize;
         // So that none of the tasks is idle at the end.
         let pieces = pieces.next_multiple_of(tasks);
         let queue: VecDeque<Piece> = cx.txn.scan_pieces(span, pieces).into_iter().map(Piece::Left).collect();

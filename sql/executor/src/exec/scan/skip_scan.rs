@@ -8,27 +8,26 @@
 //! If there are more distinct values than estimated, the scan reads ever larger pages, so it is never much slower than a full scan.
 
 use bytes::Bytes;
+use meridian_clock::thresholds::SKIP_SCAN_VALUES;
 use meridian_storage::key::{Key, Span, prefix_end};
 use meridian_storage::mvcc::Direction;
 use meridian_txn::api::{Columns, Scan};
 
 use super::layout::{IndexLayout, KeyPart};
 use super::ranges::{self, Stretch};
-use super::{SPANS_TOGETHER, Started};
+use super::{BATCHED_SPANS, Started};
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::context::ExecContext;
 use crate::exec::value;
 use crate::plan::node::IndexRange;
 
-/// Values of a first key column that are tried one by one. What is behind them is read as it is.
-const VALUES_MAX: usize = 256;
 /// Entries that are read at once where each has another value.
 const STEP_MAX: u64 = 1024;
 
 impl Started {
     /// The first `most` rows of each of the next stretches.
     pub(super) async fn tops(&mut self, most: u64, cx: &mut ExecContext<'_>) -> Result<Vec<(Key, Bytes)>> {
-        let count = self.stretches.len().min(SPANS_TOGETHER);
+        let count = self.stretches.len().min(BATCHED_SPANS.get());
         let mut open: Vec<(Stretch, u64)> = self.stretches.drain(..count).map(|stretch| (stretch, most)).filter(|_| most > 0).collect();
         let mut rows = Vec::new();
         while !open.is_empty() {
@@ -85,7 +84,7 @@ pub(super) async fn under(layout: &IndexLayout, ranges: &[IndexRange], cx: &mut 
     behind.unique = layout.primary;
     let mut rest = Span::prefix(layout.prefix.clone());
     let mut stretches = Vec::new();
-    for _ in 0..VALUES_MAX {
+    for _ in 0..SKIP_SCAN_VALUES.get() {
         cx.cancel.go_on().await?;
         let first = Scan {
             span: rest.clone(),

@@ -13,6 +13,7 @@
 //! Lists are read by the transaction like anything else. So a serializable one is told at its end if a row has come under a term that it looked at, as far as it looked.
 
 use bytes::Bytes;
+use meridian_clock::thresholds::{INVERTED_CANDIDATES, INVERTED_FETCH_ROWS, INVERTED_UNANALYZED_ROWS, POSTING_PAGE_ROWS};
 use meridian_storage::encoding::{Order, read_bytes};
 use meridian_storage::key::{Span, prefix_end};
 use meridian_storage::mvcc::Direction;
@@ -33,18 +34,10 @@ use crate::plan::node::{Asked, Scan, Search};
 use crate::plan::same::same;
 use crate::types::Datum;
 
-/// Entries of the first page of a list.
-const PAGE_ROWS_FIRST: u64 = 256;
 /// Entries of the largest.
 const PAGE_ROWS_MAX: u64 = 16_384;
 /// One row in so many is fetched by its key in the time that the table takes.
 const FETCH_SHARE: usize = 4;
-/// This many rows may be fetched, however few the table has.
-const FETCHED_ROWS: usize = 1000;
-/// This many rows may be fetched if the table's rows have never been counted.
-const UNCOUNTED_ROWS: usize = 100_000;
-/// So few rows are fetched rather than looked for in further lists.
-const FEW_ROWS: usize = 100;
 
 /// What a row's entries must begin with, behind the prefix of the index or partition.
 enum Wanted {
@@ -107,7 +100,7 @@ pub async fn find(scan: &Scan, search: &Search, cx: &mut ExecContext<'_>) -> Res
     let Some(wanted) = wanted(&search.asked, &layout.terms, &mut is_sure, cx)? else { return Ok(None) };
     let parts = partition_prefixes(scan, &layout, cx).await?;
     let counted = cx.catalog.expected_rows(scan.table.id).map(|rows| usize::try_from(rows).unwrap_or(usize::MAX) / FETCH_SHARE);
-    let most = counted.unwrap_or(UNCOUNTED_ROWS).max(FETCHED_ROWS);
+    let most = counted.unwrap_or(INVERTED_UNANALYZED_ROWS.get()).max(INVERTED_FETCH_ROWS.get());
     let primary = IndexLayout::new(table, &table.primary)?;
     let mut found = Vec::new();
     for part in parts {
@@ -214,7 +207,7 @@ impl Reader<'_> {
         };
         self.is_sure &= found.is_some() || ones.is_empty();
         for part in others {
-            if found.as_ref().is_some_and(|keys| keys.len() <= FEW_ROWS) {
+            if found.as_ref().is_some_and(|keys| keys.len() <= INVERTED_CANDIDATES.get()) {
                 self.is_sure = false;
                 break;
             }
@@ -248,7 +241,7 @@ impl Reader<'_> {
             let behind = keys.iter().filter(|key| last.as_ref().is_none_or(|last| *key > last));
             unread.extend(behind.map(|key| (key.clone(), Bytes::from([self.under, &term[..], &key[..]].concat()))));
         }
-        if unread.len() > FETCHED_ROWS {
+        if unread.len() > INVERTED_FETCH_ROWS.get() {
             self.is_sure = false;
             return Ok(keys);
         }
@@ -284,7 +277,7 @@ impl Reader<'_> {
             Wanted::All(_) | Wanted::Any(_) => None,
         };
         let mut lists: Vec<List> = terms.iter().map(|wanted| List { keys: Vec::new(), rest: span(wanted) }).collect();
-        let mut page_rows = PAGE_ROWS_FIRST;
+        let mut page_rows = POSTING_PAGE_ROWS.get();
         loop {
             let open: Vec<usize> = (0..lists.len()).filter(|at| lists[*at].rest.is_some()).collect();
             if open.is_empty() || first && open.len() < lists.len() {

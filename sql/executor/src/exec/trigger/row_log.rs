@@ -1,13 +1,12 @@
 //! Rows that are appended one at a time, charged to the statement's memory, and spilled beyond it.
 
+use meridian_clock::thresholds::TRIGGER_PENDING_ROWS;
+
 use crate::error::Result;
 use crate::exec::batch::RowBatch;
 use crate::exec::context::ExecContext;
 use crate::exec::spill::BatchLog;
 use crate::types::Datum;
-
-/// Rows that are collected before they are charged.
-const PENDING_ROWS_MAX: usize = 128;
 
 /// A [`BatchLog`] that is still being written.
 pub(super) struct RowLog {
@@ -22,7 +21,7 @@ impl RowLog {
 
     pub fn push(&mut self, row: impl IntoIterator<Item = Datum>) -> Result<()> {
         self.pending.push_owned(row);
-        if self.pending.len >= PENDING_ROWS_MAX || self.pending.is_wide() { self.flush() } else { Ok(()) }
+        if self.pending.len >= TRIGGER_PENDING_ROWS.get() || self.pending.is_wide() { self.flush() } else { Ok(()) }
     }
 
     fn flush(&mut self) -> Result<()> {

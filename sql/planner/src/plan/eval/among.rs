@@ -7,13 +7,13 @@ use std::collections::VecDeque;
 use std::mem::discriminant;
 use std::sync::{Arc, Weak};
 
+use meridian_clock::thresholds::LINEAR_ARRAY_ELEMENTS;
+
 use super::fast::{self, Operation};
 use crate::functions::FunctionDef;
 use crate::types::{Array, Datum};
 use crate::value;
 
-/// Elements up to which they are compared one by one.
-const SHORT: usize = 16;
 /// Arrays that a thread remembers.
 const REMEMBERED: usize = 4;
 
@@ -39,7 +39,7 @@ impl InOrder {
 
 /// What `value op ANY (array)` is, or `ALL` if `all`; `None`: the elements must be compared one by one.
 pub(super) fn among(value: &Datum, array: &Arc<Array>, function: &'static FunctionDef, all: bool) -> Option<Datum> {
-    if array.elements.len() <= SHORT {
+    if array.elements.len() <= LINEAR_ARRAY_ELEMENTS.get() {
         return None;
     }
     let by_order = match (fast::operation(function.oid), all) {

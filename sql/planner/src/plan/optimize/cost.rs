@@ -10,7 +10,7 @@ pub(super) const ROUND: f64 = 4.0;
 pub(super) const ENTRY: f64 = 0.01;
 /// Reading one row of many in columns.
 const COLUMN: f64 = 0.002;
-/// So many rows are in memory as columns, most likely. Of others it is less certain: what nobody has read for a minute goes.
+/// So many rows are in memory as columns, most likely. Of others it is less certain: columns that no scan reads for half an hour are evicted.
 const COLUMNS_KEPT: f64 = 500_000.0;
 const COLUMN_LATER: f64 = 0.005;
 /// Rows from which on a scan reads columns.

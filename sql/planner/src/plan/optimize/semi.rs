@@ -8,6 +8,8 @@
 //! ```
 //! As a semi join, the outer side is read as a whole, however few rows of it are asked for.
 
+use meridian_clock::thresholds::REVERSED_SEMI_JOIN_ROWS;
+
 use super::access::OrderCol;
 use super::cost;
 use super::lower::{Lowerer, Phys};
@@ -18,8 +20,6 @@ use crate::plan::expr::Expr;
 use crate::plan::logical::*;
 use crate::plan::node::JoinKind;
 
-/// Rows of the outer side from which on beginning at the other one is thought about, and by so much it must have fewer.
-const ROWS_MIN: f64 = 1_000.0;
 const FEWER: f64 = 4.0;
 
 /// Whether a join gives the same as an inner one, as far as anybody looks.
@@ -51,7 +51,7 @@ impl Lowerer<'_> {
     /// An inner join with the different values of the right side, if these are few and nothing but equalities joins them.
     fn with_different(&mut self, left: &Rel, right: &Rel, on: &[Expr]) -> Option<Rel> {
         let (outer, inner) = (self.estimates().rows(left), self.estimates().rows(right));
-        if self.trials >= TRIALS || on.is_empty() || outer < ROWS_MIN || inner * FEWER > outer {
+        if self.trials >= TRIALS || on.is_empty() || outer < REVERSED_SEMI_JOIN_ROWS.get() || inner * FEWER > outer {
             return None;
         }
         let lcols: ColSet = left.outputs().into_iter().collect();

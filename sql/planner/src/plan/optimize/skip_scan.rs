@@ -7,6 +7,8 @@
 //! Each value costs one request, so both forms are considered only where ANALYZE has counted the values. If the count was too low, the executor
 //! falls back to reading sequentially.
 
+use meridian_clock::thresholds::SKIP_SCAN_ROWS;
+
 use super::access::{OrderCol, Path, Request, Sarg, buckets_read, covers, implied, path, sargs};
 use super::cost;
 use super::estimate::Estimates;
@@ -23,8 +25,6 @@ use crate::types::DataType;
 
 /// Values of a first key column that are tried one by one.
 const VALUES_MAX: f64 = 100.0;
-/// Tables with fewer rows are read.
-const ROWS_MIN: f64 = 2_000.0;
 /// A skip scan must be this many times cheaper than a full scan.
 const SKIP_SCAN_SPEEDUP_MIN: f64 = 1.5;
 
@@ -56,7 +56,7 @@ pub(super) fn under(
     }
     let estimates = Estimates { cx: request.cx, cols: request.cols };
     let of = request.table.table.id;
-    if !estimates.is_counted(of, first.column) || estimates.table_rows(of) < ROWS_MIN {
+    if !estimates.is_counted(of, first.column) || estimates.table_rows(of) < SKIP_SCAN_ROWS.get() {
         return None;
     }
     let values = estimates.column(of, first.column)?.numbers.distinct as f64 + 1.0;
@@ -200,7 +200,7 @@ impl Lowerer<'_> {
         ids.dedup();
         let (estimates, of) = (self.estimates(), t.table.id);
         let rows = estimates.table_rows(of);
-        if t.lock.is_some() || rows < ROWS_MIN || !ids.iter().all(|id| estimates.is_counted(of, *id)) {
+        if t.lock.is_some() || rows < SKIP_SCAN_ROWS.get() || !ids.iter().all(|id| estimates.is_counted(of, *id)) {
             return Ok(None);
         }
         let exprs: Vec<Expr> = groups.iter().map(|col| Expr::Column { ordinal: *col, ty: self.cols[*col].ty }).collect();
