@@ -118,7 +118,7 @@ impl Node {
         let leaseholders = Leaseholders::new(on.clock.clone(), on.tasks.clone(), &on.entropy);
         let store = Store::start(
             on.store,
-            on.engine,
+            on.engine.clone(),
             log_writer,
             on.transport.clone(),
             on.clock.clone(),
@@ -146,6 +146,7 @@ impl Node {
         let queue =
             ReplicateQueue::start(store.clone(), registry.clone(), identity.node, on.placement, &on.entropy.fork("placement"), &on.tasks);
         let database = Database::new(kv.clone(), on.entropy.fork("sql"), on.spill_dir);
+        database.spill_beside(&on.engine);
         // At every start: the first process may have ended before the catalog was written.
         if identity.node == FOUNDER {
             on.tasks.spawn(bootstrap_catalog(database.clone()));

@@ -234,3 +234,26 @@ fn a_call_that_is_delivered_twice_runs_once() {
         far.expect_increments(1).await;
     });
 }
+
+#[test]
+fn a_node_that_drains_answers_or_returns_every_call() {
+    // The call ends within the first limit, and is cancelled at the second. Its gateway then runs it.
+    for limit in [Duration::from_secs(10), Duration::from_millis(500)] {
+        far(async move |far| {
+            far.function("perform pg_sleep(2);", "1").await;
+            let leaseholder = far.gateways.shared_database(0);
+            let drain = async {
+                tokio::time::sleep(Duration::from_millis(300)).await;
+                let began = tokio::time::Instant::now();
+                leaseholder.drain_forwarded_calls(limit).await;
+                began.elapsed()
+            };
+            let ((), drained_after) = tokio::join!(far.expect("select f()", "1", 1), drain);
+            let expected = limit.min(Duration::from_millis(1700));
+            assert!(drained_after.abs_diff(expected) < Duration::from_millis(200), "drained after {drained_after:?}");
+            far.expect_increments(1).await;
+            assert_eq!(far.run("select f()").await.0, "1");
+            far.expect_increments(2).await;
+        });
+    }
+}

@@ -244,7 +244,8 @@ pub(crate) async fn run_with(node: NodeOptions, peers: Option<PeerOptions>) -> R
         end = End::Stopped;
     }
     drain.send_replace(true);
-    clients::wait(&listener, flags.clients.drain_time).await;
+    let drain_time = flags.clients.drain_time;
+    tokio::join!(clients::wait(&listener, drain_time), node.database.drain_forwarded_calls(drain_time));
     accepting.abort();
     node.give_leases_away(LEASE_LIMIT).await;
     if end == End::Drained {

@@ -51,11 +51,15 @@ impl Gateways {
 
     /// Of so many, the first [`REPLICAS`] have the replicas.
     pub async fn with_nodes(seed: u64, nodes: usize) -> Self {
+        Self::with_config(seed, nodes, Config::default()).await
+    }
+
+    pub async fn with_config(seed: u64, nodes: usize, config: Config) -> Self {
         let entropy = Entropy::seeded(seed);
         let origin = tokio::time::Instant::now();
         let clock = || Clock::new(Arc::new(SimulatedClock::new(origin, 1_750_000_000_000_000_000))).expect("a simulated clock starts");
         let members = (0..nodes).map(|_| (clock(), TaskGroup::new())).collect();
-        let (cluster, nodes) = solo::Cluster::start(Arc::new(MemoryEngine::new()), members, REPLICAS, &entropy, Config::default());
+        let (cluster, nodes) = solo::Cluster::start(Arc::new(MemoryEngine::new()), members, REPLICAS, &entropy, config);
         cluster.set_apply_delay(Some(Duration::from_millis(3)));
         cluster.set_network(solo::NetworkFaults { delay_ms_max: 3, ..Default::default() });
         nodes[0].split_at(keys::catalog_end()).await.expect("splits");
@@ -70,6 +74,10 @@ impl Gateways {
 
     pub fn database(&self, gateway: usize) -> &Database {
         &self.databases[gateway]
+    }
+
+    pub fn shared_database(&self, gateway: usize) -> Arc<Database> {
+        self.databases[gateway].clone()
     }
 
     /// Starts the background work of a gateway: automatic ANALYZE, for one.

@@ -29,7 +29,7 @@ fn unknown(name: &ast::ObjectName) -> SqlError {
 
 fn nondeterministic_key() -> SqlError {
     SqlError::unsupported("this key over texts whose collation is nondeterministic")
-        .hint("Primary keys, unique keys and foreign keys over text and varchar can have one, once an upgrade of the cluster is complete.")
+        .hint("Keys can have one if their text or varchar columns are declared with it, and no upgrade of the cluster is in progress.")
 }
 
 impl DdlRun<'_> {

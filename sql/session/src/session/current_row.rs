@@ -223,7 +223,7 @@ impl Session {
     /// # Errors
     /// `40001` if another transaction has given the row another key, which is not recorded.
     pub(super) async fn lock_current_row(&mut self, row: &UnlockedRow) -> Result<bool> {
-        let (memory, spill) = (self.memory_budget(), self.db.spill.anew());
+        let (memory, spill) = (self.memory_budget(), self.spill_area());
         let fate = {
             let mut cx = self.exec_context(Arc::from([]), Commit::Later, memory, spill).await?;
             lock_fetched_row(&row.table, &row.key, row.snapshot, &mut cx).await?

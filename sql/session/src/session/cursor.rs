@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use meridian_clock::controls::{self, Control};
+use meridian_clock::thresholds::CURSOR_SORT_ROWS;
 
 use super::Session;
 use super::api::{Executed, Field, Format, ResultSink};
@@ -25,8 +26,6 @@ use crate::types::{DataType, Datum};
 
 /// A FETCH of more rows hands them on in portions.
 const PORTION: i64 = 10_000;
-/// Rows of a sort from which a cursor looks for a plan without it.
-const SLOW_SORT_ROWS: f64 = 2000.0;
 
 /// Rows that a cursor can go back to.
 struct Seen {
@@ -141,7 +140,7 @@ impl Session {
             self.env.settings.get("cursor_tuple_fraction").ok().and_then(|text| text.parse().ok()).filter(|part: &f64| *part < 1.0);
         let plan = &planned.prepared.plan;
         let starts_slowly =
-            crate::plan::walk::any_node(plan, &mut |part| matches!(part.node, Node::Sort { .. }) && part.rows >= SLOW_SORT_ROWS);
+            crate::plan::walk::any_node(plan, &mut |part| matches!(part.node, Node::Sort { .. }) && part.rows >= CURSOR_SORT_ROWS.get());
         if fraction.is_none() || !starts_slowly || locks(plan).is_some() {
             return Ok(planned);
         }
@@ -198,7 +197,7 @@ impl Session {
             }
         }
         let keeps = (declare.scroll != Some(false) || declare.hold) && locks.is_none();
-        let (memory, spill) = (self.memory_budget(), self.db.spill.anew());
+        let (memory, spill) = (self.memory_budget(), self.spill_area());
         let batches = || BatchLog::new(width, &memory, &spill);
         let cursor = CursorState {
             hold: declare.hold,
@@ -234,6 +233,7 @@ impl Session {
             state: PortalState::Running(Box::new(running)),
             cursor: Some(cursor),
             snapshot: None,
+            snapshot_hold: Default::default(),
             identity: Arc::default(),
         };
         self.portals.insert(declare.name.clone(), portal);

@@ -7,6 +7,7 @@
 
 use std::sync::{Arc, OnceLock};
 
+use meridian_clock::thresholds::CUSTOM_PLAN_ROWS;
 use parking_lot::Mutex;
 
 use super::Session;
@@ -24,8 +25,6 @@ use crate::types::{DataType, Datum};
 
 /// Custom plans of one statement.
 const CUSTOM_PLANS_MAX: usize = 8;
-/// Rows of a table from which on it matters how much of it is read.
-const TABLE_ROWS_MIN: f64 = 10_000.0;
 /// A value that so many times as many rows have as an average one stands out.
 const SKEW_FACTOR_MIN: f64 = 10.0;
 /// The generic plan is for a page of about ten to this power rows.
@@ -63,13 +62,13 @@ impl Watched {
         let usual = match test {
             Test::Equal(_) => {
                 let most = known.stands_out()?;
-                if most < SKEW_FACTOR_MIN * known.average() || most * known.rows < TABLE_ROWS_MIN / SKEW_FACTOR_MIN {
+                if most < SKEW_FACTOR_MIN * known.average() || most * known.rows < CUSTOM_PLAN_ROWS.get() / SKEW_FACTOR_MIN {
                     return None;
                 }
                 magnitude(known.average() * known.rows)
             }
             Test::Between(..) => {
-                known.distribution.filter(|d| d.bounds.len() > 1 && known.rows >= TABLE_ROWS_MIN)?;
+                known.distribution.filter(|d| d.bounds.len() > 1 && known.rows >= CUSTOM_PLAN_ROWS.get())?;
                 UNKNOWN_RANGE_CLASS
             }
         };

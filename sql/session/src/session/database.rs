@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use meridian_clock::Entropy;
 use meridian_clock::memory::Budget;
+use meridian_storage::Engine;
 use meridian_txn::api::{Kv, KvError, RetryCause, TxnOptions};
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -22,7 +23,7 @@ use crate::cancel::CancelToken;
 use crate::catalog::store::CatalogStore;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::program::SqlPrograms;
-use crate::exec::spill::{DEFAULT_SPILL_BYTES, SpillArea};
+use crate::exec::spill::SpillArea;
 use crate::system_catalog::SystemCatalog;
 use crate::system_catalog::extras::{Cursor, PreparedStatement, Tls};
 use crate::system_catalog::login_rules::LoginRuleSource;
@@ -191,6 +192,7 @@ pub struct Database {
     pub(super) started: i64,
     pub(super) pauses: super::forward::Pauses,
     pub(super) forwarded_calls: AtomicU64,
+    pub(super) proxy_calls: super::forward::RunningCalls,
     /// How subscriptions reach their publishers.
     pub(super) connector: OnceLock<Arc<dyn super::logical_replication::Connector>>,
 }
@@ -212,7 +214,7 @@ impl Database {
             changes: Changes::default(),
             entropy,
             service_levels: Default::default(),
-            spill: SpillArea::new(spill_dir, DEFAULT_SPILL_BYTES),
+            spill: SpillArea::new(spill_dir, u64::MAX),
             counters: SqlCounters::default(),
             sessions: roster.sessions.clone(),
             roster,
@@ -224,8 +226,14 @@ impl Database {
             migration_failures: AtomicUsize::new(0),
             pauses: Default::default(),
             forwarded_calls: AtomicU64::new(0),
+            proxy_calls: Default::default(),
             connector: OnceLock::new(),
         })
+    }
+
+    /// Has temporary files leave the reserve of this store's disk free. Once.
+    pub fn spill_beside(&self, store: &Arc<dyn Engine>) {
+        self.spill.keep_reserve_of(store);
     }
 
     /// Tells how other nodes are reached, whose sessions are seen and ended from here too. Once.

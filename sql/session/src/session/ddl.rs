@@ -8,6 +8,7 @@
 //! failure on the way removes the index. `ddl_command_end` triggers fire in the last of these transactions. After a `ddl_command_start` trigger, whose work
 //! must commit with the index, only CONCURRENTLY builds online.
 
+mod contended_rows;
 mod vector_index;
 
 use std::sync::Arc;
@@ -30,7 +31,7 @@ use super::retry::{RetryPoint, forced_conflict, is_conflict};
 use super::run::Commit;
 use super::transaction::BeginOptions;
 use super::upkeep::pin;
-use crate::catalog::descriptor::{IndexState, Oid, RelationKind, SequenceDescriptor};
+use crate::catalog::descriptor::{IndexState, Oid, RelationDescriptor, RelationKind, SequenceDescriptor};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::store::{CatalogChanges, Descriptor};
 use crate::catalog::trigger::TriggerTiming;
@@ -49,8 +50,6 @@ use crate::types::{DataType, Datum};
 
 /// Runs of a schema change inside the server before a serialization failure is shown.
 const MAX_DDL_RETRIES: u32 = 30;
-/// Rows that are indexed in one transaction, where others have to do with their entries.
-const ROWS_ANEW: usize = 200;
 
 /// How the work on rows is done.
 #[derive(Clone, Copy)]
@@ -427,7 +426,7 @@ impl Session {
                 let relation = catalog.relations.get(&table).cloned().ok_or_else(|| SqlError::internal("the table vanished"))?;
                 self.transaction().kv.begin_statement();
                 let memory = self.memory_budget();
-                let spill = self.db.spill.anew();
+                let spill = self.spill_area();
                 let mut cx = self.exec_context(Arc::from([]), Commit::Later, memory, spill).await?;
                 let rows: BoxFuture<'_, Result<()>> = Box::pin(crate::exec::fk::exclude::validate(&relation, index, &mut cx));
                 rows.await?;
@@ -535,7 +534,7 @@ impl Session {
         txn.kv.begin_statement();
         txn.kv.insist(!txn.leased);
         let memory = self.memory_budget();
-        let spill = self.db.spill.anew();
+        let spill = self.spill_area();
         let mut lender = self.lender().await?;
         let mut cx = lender.context(Arc::from([]), Commit::Later, memory, spill)?;
         let checks = cx.expressions.row_checks(&relation)?;
@@ -553,7 +552,7 @@ impl Session {
         let catalog = self.catalog().await?;
         let relation = catalog.relations.get(&table).cloned().ok_or_else(|| SqlError::internal("the table vanished"))?;
         let memory = self.memory_budget();
-        let spill = self.db.spill.anew();
+        let spill = self.spill_area();
         let mut lender = self.lender().await?;
         let mut cx = lender.context(Arc::from([]), Commit::Later, memory, spill)?;
         let checks = cx.expressions.row_checks(&relation)?;
@@ -566,16 +565,21 @@ impl Session {
         Ok(anew)
     }
 
-    /// Indexes one chunk of rows in the open transaction; answers what is left.
-    async fn fill_chunk(&mut self, table: Oid, index: u32, chunk: Chunk) -> Result<Option<Span>> {
+    /// Begins the statement that indexes some rows of a table, and returns that table.
+    async fn begin_chunk(&mut self, table: Oid) -> Result<Arc<RelationDescriptor>> {
         let catalog = self.catalog().await?;
         let (relation, uses) = uses::of(|| catalog.relations.get(&table).cloned());
         let relation = relation.ok_or_else(|| SqlError::internal("the table vanished"))?;
         let txn = self.transaction();
         txn.kv.rely_on(&catalog.known(&uses), catalog.stored.whole(), txn.catalog_at);
         txn.kv.begin_statement();
-        let memory = self.memory_budget();
-        let spill = self.db.spill.anew();
+        Ok(relation)
+    }
+
+    /// Indexes one chunk of rows in the open transaction; answers what is left.
+    async fn fill_chunk(&mut self, table: Oid, index: u32, chunk: Chunk) -> Result<Option<Span>> {
+        let relation = self.begin_chunk(table).await?;
+        let (memory, spill) = (self.memory_budget(), self.spill_area());
         let mut lender = self.lender().await?;
         let mut cx = lender.context(Arc::from([]), Commit::Later, memory, spill)?;
         let checks = cx.expressions.row_checks(&relation)?;
@@ -614,10 +618,8 @@ impl Session {
     /// Writes the entries of the existing rows, beside the writers.
     async fn fill_entries(&mut self, table: Oid, index: u32) -> Result<()> {
         if self.db.kv.version().allows(Version::NEGOTIATED) {
-            for rows in self.fill_beside(table, index).await?.chunks(ROWS_ANEW) {
-                let chunk = Chunk::Rows(rows.to_vec());
-                self.in_own_transaction(&Step::Chunk { table, index, chunk }).await?;
-            }
+            let rows = self.fill_beside(table, index).await?;
+            Box::pin(self.index_contended_rows(table, index, &rows)).await?;
         } else {
             let mut rest = self.in_own_transaction(&Step::Begin { table }).await?;
             while let Some(span) = rest {
@@ -663,6 +665,8 @@ impl Session {
         match step {
             Step::Begin { table } => self.whole_table(*table).await,
             Step::Chunk { table, index, chunk } => self.fill_chunk(*table, *index, chunk.clone()).await,
+            Step::TryRows { table, index, rows } => Box::pin(self.try_rows(*table, *index, rows)).await,
+            Step::AwaitLock(key) => Box::pin(self.await_lock(key.clone())).await.map(|()| None),
             Step::Compare { table, index } => self.unique_over_regions(*table, *index).await.map(|()| None),
             Step::Publish { table, index, watched } => {
                 self.change_catalog(Change::Publish { table: *table, index: *index }).await?;
@@ -890,6 +894,10 @@ enum Step {
     Begin { table: Oid },
     /// Index some of it.
     Chunk { table: Oid, index: u32, chunk: Chunk },
+    /// Index these rows, unless one of their keys is locked.
+    TryRows { table: Oid, index: u32, rows: Vec<Key> },
+    /// Wait until a key is not locked.
+    AwaitLock(Key),
     /// See that no two regions have the same key.
     Compare { table: Oid, index: u32 },
     /// Open the index to readers, and fire the event triggers that follow the statement.

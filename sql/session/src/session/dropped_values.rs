@@ -37,7 +37,7 @@ impl Session {
         let catalog = self.catalog().await?;
         let Some(table) = catalog.relations.get(&table).and_then(|relation| relation.table()) else { return Ok(()) };
         self.transaction().kv.begin_statement();
-        let (memory, spill) = (self.memory_budget(), self.db.spill.anew());
+        let (memory, spill) = (self.memory_budget(), self.spill_area());
         remove_chunks(table, &mut self.exec_context(Arc::from([]), Commit::Later, memory, spill).await?).await
     }
 }

@@ -102,6 +102,8 @@ pub struct Portal {
     pub(super) cursor: Option<super::cursor::CursorState>,
     /// What it saw at Bind, unless Execute followed directly.
     pub(super) snapshot: Option<super::portal_snapshot::PortalSnapshot>,
+    /// Keeps that snapshot readable.
+    pub(super) snapshot_hold: meridian_txn::api::SnapshotHold,
     /// Tells it from another portal of the same name. Checkpoints hold a reference.
     pub(super) identity: Arc<()>,
 }
@@ -382,6 +384,7 @@ impl Session {
             state: PortalState::Ready,
             cursor: None,
             snapshot: None,
+            snapshot_hold: Default::default(),
             identity: Arc::default(),
         };
         let expected = match &statement.parsed {

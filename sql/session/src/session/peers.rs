@@ -381,10 +381,10 @@ mod tests {
 
     #[test]
     fn the_release_before_reads_questions_and_answers() {
-        let file = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("src/session/peers.txt");
+        let file = std::path::Path::new("src/session/peers.txt");
         let statistics = Shapes::new().with::<Topic>().with::<TableAccess>().with::<LongCommand>();
         let statistics = statistics.with::<cumulative::Reset>().with::<cumulative::Request>();
-        statistics.with::<Signal>().with::<Signalled>().with::<Question>().with::<Answer>().check(&file);
+        statistics.with::<Signal>().with::<Signalled>().with::<Question>().with::<Answer>().check(file);
     }
 
     #[test]

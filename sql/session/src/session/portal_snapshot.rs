@@ -50,8 +50,9 @@ impl Session {
         };
         let txn = self.transaction();
         let snapshot = PortalSnapshot { view: txn.kv.view(), statements: txn.statements };
+        let hold = txn.kv.hold_snapshot(snapshot.view);
         if let Some(portal) = self.portals.get_mut(name) {
-            (portal.planned, portal.snapshot) = (Some(planned), Some(snapshot));
+            (portal.planned, portal.snapshot, portal.snapshot_hold) = (Some(planned), Some(snapshot), hold);
         }
         Ok(())
     }

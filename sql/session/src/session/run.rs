@@ -10,7 +10,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use meridian_clock::heavy;
 use meridian_clock::memory::Level;
-use meridian_txn::api::{Isolation, Known, KvError, ObjectLock, View};
+use meridian_txn::api::{Isolation, Known, KvError, ObjectLock, SnapshotHold, View};
 
 use super::Session;
 use super::api::{Field, Format, ResultSink};
@@ -86,6 +86,8 @@ pub struct Running {
     whole_rows: Arc<[Oid]>,
     /// What it saw last: other statements may come between two portions.
     pub(super) view: Option<View>,
+    /// Keeps its first view readable, and with that all later ones.
+    hold: Option<SnapshotHold>,
     /// The snapshot for whose catalog its plan is known to be right.
     snapshot: Option<StatementSnapshot>,
 }
@@ -423,13 +425,20 @@ impl Session {
         MemoryBudget::within(self.db.memory.clone(), self.env.settings.ready().work_mem_bytes)
     }
 
+    /// Room on the disk for one execution, up to `temp_file_limit`.
+    pub(super) fn spill_area(&self) -> SpillArea {
+        let mut area = self.db.spill.anew();
+        area.limit = self.env.settings.temp_file_limit().unwrap_or(area.limit);
+        area
+    }
+
     /// An execution about to begin, with its memory and disk allowances.
     pub(super) fn running(&self, planned: &Planned, analyze: bool) -> Running {
         Running {
             execution: exec::open_compiled(planned.compiled(), analyze),
             rest: None,
             memory: self.memory_budget(),
-            spill: self.db.spill.anew(),
+            spill: self.spill_area(),
             light: planned.light,
             writes: !planned.prepared.read_only,
             relies_on: Some(planned.relies_on.clone()),
@@ -439,13 +448,16 @@ impl Session {
             in_use: planned.in_use.clone(),
             whole_rows: planned.whole_rows.clone(),
             view: None,
+            hold: None,
             snapshot: self.snapshot_of_plan(planned),
         }
     }
 
     /// The same for a cursor: it sees what there is now, whenever its rows are asked for.
-    pub(super) fn running_from_now(&self, planned: &Planned) -> Running {
-        Running { view: self.env.routines.frozen.or_else(|| self.txn.as_ref().map(|txn| txn.kv.view())), ..self.running(planned, false) }
+    pub(super) fn running_from_now(&mut self, planned: &Planned) -> Running {
+        let view = self.env.routines.frozen.or_else(|| self.txn.as_ref().map(|txn| txn.kv.view()));
+        let hold = self.txn.as_mut().zip(view).map(|(txn, view)| txn.kv.hold_snapshot(view));
+        Running { view, hold, ..self.running(planned, false) }
     }
 
     /// The next batch of an execution of which everything is wanted.
@@ -500,6 +512,11 @@ impl Session {
         let (memory, spill) = (running.memory.clone(), running.spill.clone());
         let catalog = self.planned_with().await?;
         let (present, leased) = (self.look_from(running.view), self.transaction().leased);
+        if running.hold.is_none() {
+            let kv = &mut self.transaction().kv;
+            let view = kv.view();
+            running.hold = Some(kv.hold_snapshot(view));
+        }
         if is_first_batch
             && self.may_differ_from(running.snapshot.as_ref())
             && let Err(error) = Box::pin(self.check_snapshot(running.execution.plan())).await
@@ -613,7 +630,7 @@ impl Session {
             return Ok(());
         }
         let checks = async {
-            let (memory, spill) = (self.memory_budget(), self.db.spill.anew());
+            let (memory, spill) = (self.memory_budget(), self.spill_area());
             let mut lender = self.lender().await?;
             let mut cx = lender.context(Arc::from([]), Commit::Later, memory, spill)?;
             let checks: BoxFuture<'_, Result<()>> = Box::pin(exec::fk::run_deferred(only_immediate, &mut cx));

@@ -315,8 +315,8 @@ pub const SETTINGS: &[Setting] = &[
     s(
         "synchronous_commit",
         "on",
-        Kind::Only(&["on", "remote_apply", "remote_write", "local"]),
-        "Every accepted value means the same: a commit is durable on a majority of replicas before it returns.",
+        Kind::Enum(&["local", "remote_write", "remote_apply", "on", "off"]),
+        "Every value means the same, off included: a commit is durable on a majority of replicas before it returns.",
     ),
     s("tcp_keepalives_count", "6", Kind::Int(0, 127), "Unanswered keepalive probes after which the client's connection is closed."),
     s("tcp_keepalives_idle", "60", Kind::Socket("s", 32_767), "Silence on the client's connection after which keepalive probes start."),
@@ -327,9 +327,20 @@ pub const SETTINGS: &[Setting] = &[
         Kind::Socket("ms", i32::MAX as i64),
         "Closes the client's connection when sent data stays unacknowledged this long.",
     ),
+    s(
+        "temp_file_limit",
+        "-1",
+        Kind::Kibibytes(-1, 2_147_483_647),
+        "Disk space that a statement's temporary files may take. With -1 they may fill the disk down to its reserve.",
+    ),
     s("timezone_abbreviations", "Default", Kind::Only(&["default"]), "Always Default: there is one built-in list of abbreviations."),
     r("TimeZone", "UTC", Kind::Text, "Zone in which timestamptz values are printed, and assumed for input without one."),
-    s("transaction_deferrable", "off", Kind::Bool, "Accepted for compatibility: read-only transactions never fail to serialize."),
+    s(
+        "transaction_deferrable",
+        "off",
+        Kind::Bool,
+        "Accepted for compatibility: no write of another transaction makes a read-only one fail.",
+    ),
     s("transaction_isolation", "serializable", ISOLATION, "Isolation level of the open transaction."),
     s("transaction_read_only", "off", Kind::Bool, "If on, the open transaction cannot write."),
     s("transaction_timeout", "0", Kind::Millis, "Ends a session whose transaction has been open this long."),
@@ -530,6 +541,11 @@ impl Settings {
     /// `transaction_timeout`; `None`: off.
     pub fn transaction_timeout(&self) -> Option<Duration> {
         self.values.get("transaction_timeout").and_then(|value| millis(value)).filter(|ms| *ms > 0).map(Duration::from_millis)
+    }
+
+    /// `temp_file_limit` in bytes; `None`: no limit.
+    pub(super) fn temp_file_limit(&self) -> Option<u64> {
+        u64::try_from(kibibytes(self.values.get("temp_file_limit")?)?).ok().map(|kib| kib << 10)
     }
 
     /// Tells whether these are the settings that were looked at before.
@@ -926,8 +942,8 @@ fn show_blocks(blocks: i64) -> String {
 }
 
 fn show_kibibytes(kib: i64) -> String {
-    if kib == 0 {
-        return "0".into();
+    if kib <= 0 {
+        return kib.to_string();
     }
     let units = [(1 << 30, "TB"), (1 << 20, "GB"), (1 << 10, "MB")];
     units.iter().find(|(size, _)| kib % size == 0).map_or_else(|| format!("{kib}kB"), |(size, unit)| format!("{}{unit}", kib / size))

@@ -82,7 +82,7 @@ impl Session {
         if relations.is_empty() {
             return Ok(false);
         }
-        let (memory, spill) = (self.memory_budget(), self.db.spill.anew());
+        let (memory, spill) = (self.memory_budget(), self.spill_area());
         let mut lender = self.lender().await?;
         let mut cx = lender.context(Arc::from([]), Commit::Later, memory, spill)?;
         let fired: BoxFuture<'_, Result<()>> = Box::pin(fire_truncate(&relations, timing, &mut cx));

@@ -151,6 +151,9 @@ fn key_column(relation: &RelationDescriptor, name: &str) -> Result<u32> {
 fn must_have_class(by: PartitionBy, ty: DataType) -> Result<()> {
     let method = if by == PartitionBy::Hash { "hash" } else { "btree" };
     let name = format_type(ty, NO_TYPMOD);
+    if !has_default_class(method, ty) && ty.base().extension().is_some() {
+        return Err(SqlError::unsupported(format!("a partition key of type {name}")));
+    }
     if !has_default_class(method, ty) {
         let message = format!("data type {name} has no default operator class for access method \"{method}\"");
         let hint = format!("You must specify a {method} operator class or define a default {method} operator class for the data type.");

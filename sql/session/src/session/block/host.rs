@@ -336,7 +336,7 @@ impl<'a> BlockHost<'a> {
     }
 
     fn all(&self) -> Wanted {
-        Wanted::All(self.session.memory_budget(), self.session.db.spill.anew())
+        Wanted::All(self.session.memory_budget(), self.session.spill_area())
     }
 }
 

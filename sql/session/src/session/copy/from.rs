@@ -146,7 +146,7 @@ impl Session {
         // The same one for all rows.
         let mut row = vec![];
         let (mut rows_read, mut bytes_read) = (0_u64, 0_u64);
-        let (memory, spill) = (self.memory_budget(), self.db.spill.anew());
+        let (memory, spill) = (self.memory_budget(), self.spill_area());
         // The state has what must be checked and fired at the end.
         let (mut writer, mut state) = {
             let mut lender = self.lender().await?;

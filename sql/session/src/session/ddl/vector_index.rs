@@ -88,7 +88,7 @@ impl Session {
         let catalog = self.catalog().await?;
         let relation = catalog.relations.get(&table).cloned().ok_or_else(|| SqlError::internal("the table vanished"))?;
         self.transaction().kv.begin_statement();
-        let (memory, spill) = (self.memory_budget(), self.db.spill.anew());
+        let (memory, spill) = (self.memory_budget(), self.spill_area());
         let mut lender = self.lender().await?;
         let mut cx = lender.context(Arc::from([]), Commit::Later, memory, spill)?;
         let checks = cx.expressions.row_checks(&relation)?;

@@ -8,6 +8,7 @@
 //!   exchange   sends a call, polls while it runs, cancels it        proxy    the sessions that run calls for other nodes
 //!   message    what travels                                         output   the sinks at both ends
 //!   pauses     routines that stay at their gateway for a while      duplicates   calls that arrive twice
+//!   running    the calls that run here, and their end when the node stops
 //! ```
 //! A proxy *declines* a call that needs state which only the client's session has, before anything is committed. The gateway then runs it itself.
 //!
@@ -20,6 +21,7 @@ mod message;
 mod output;
 mod pauses;
 mod proxy;
+mod running;
 
 use std::sync::Arc;
 
@@ -31,6 +33,7 @@ use self::message::{Call, CallId, Outcome, Parameters, SessionState, Value};
 use self::output::ClientOutput;
 pub(super) use self::pauses::Pauses;
 pub(super) use self::proxy::{ProxyCall, serve};
+pub(super) use self::running::RunningCalls;
 use super::Session;
 use super::api::{Field, ResultSink};
 use super::extended::PortalState;

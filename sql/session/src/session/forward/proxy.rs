@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::duplicates::Arrivals;
-use super::message::{BYTES_MAX, Call, CallId, Notices, Outcome, Parameters, Request, Signal};
+use super::message::{BYTES_MAX, Call, Notices, Outcome, Parameters, Request, Signal};
 use super::output::{NoticeBuffer, ProxyOutput};
 use crate::cancel::{CancelToken, Reason};
 use crate::catalog::snapshot::CatalogSnapshot;
@@ -47,7 +47,7 @@ const UNKNOWN: [u8; 1] = [u8::MAX];
 pub(in crate::session) struct ProxyCall {
     pub gateway: NodeId,
     may_write: bool,
-    cancel: CancelToken,
+    pub(super) cancel: CancelToken,
     is_declined: AtomicBool,
     is_committing: AtomicBool,
     is_local: AtomicBool,
@@ -129,21 +129,19 @@ struct Proxies {
     db: Arc<Database>,
     /// By gateway and process id.
     idle: Mutex<BTreeMap<(NodeId, i32), Box<Proxy>>>,
-    running: Mutex<BTreeMap<CallId, Arc<ProxyCall>>>,
     arrivals: Mutex<Arrivals>,
 }
 
 /// Answers other nodes for as long as this one lives. This future owns the proxy sessions, since they refer to the database.
 pub(in crate::session) async fn serve(db: Arc<Database>) {
     let arrivals = Mutex::new(Arrivals::new(db.kv.now().as_raw()));
-    let proxies = Arc::new(Proxies { db: db.clone(), idle: Mutex::default(), running: Mutex::default(), arrivals });
+    let proxies = Arc::new(Proxies { db: db.clone(), idle: Mutex::default(), arrivals });
     db.kv.serve_calls(Arc::<Proxies>::downgrade(&proxies));
     loop {
         sleep(SWEEP_EVERY).await;
         proxies.idle.lock().retain(|_, proxy| proxy.used.elapsed() < IDLE_MAX);
         proxies.arrivals.lock().sweep(db.kv.now().as_raw());
-        let running = proxies.running.lock();
-        running.values().filter(|call| call.polled.lock().elapsed() >= ABANDONED_AFTER).for_each(|call| call.cancel.stop(Reason::Shutdown));
+        db.proxy_calls.stop(|call| call.polled.lock().elapsed() >= ABANDONED_AFTER);
     }
 }
 
@@ -154,7 +152,7 @@ impl CallHandler for Proxies {
             Ok(Request::Run(call)) if !self.arrivals.lock().admit(call.id) => return UNKNOWN.to_vec(),
             Ok(Request::Run(call)) => postcard::to_stdvec(&self.run(*call).await),
             Ok(Request::Poll { id, delivered, signal }) => {
-                let call = self.running.lock().get(&id).cloned();
+                let call = self.db.proxy_calls.get(id);
                 postcard::to_stdvec(&call.map(|call| call.poll(delivered, signal)))
             }
             Err(_) => return Vec::new(),
@@ -179,10 +177,10 @@ impl Proxies {
             notices: Mutex::default(),
             polled: Mutex::new(Instant::now()),
         });
-        self.running.lock().insert(id, running.clone());
+        let entry = self.db.proxy_calls.enter(id, running.clone())?;
         let types = proxy.session.env.types.clone();
         let outcome = own::within(&types, Box::pin(proxy.run(call, &running)).as_mut()).await;
-        self.running.lock().remove(&id);
+        drop(entry);
         heavy::leave();
         let mut idle = self.idle.lock();
         if outcome.is_some() && !running.cancel.is_ended() && idle.len() < IDLE_SESSIONS_MAX {

@@ -238,7 +238,7 @@ impl Session {
     }
 
     fn set_store(&self) -> RowStore {
-        RowStore::new(1, &self.memory_budget(), &self.db.spill.anew())
+        RowStore::new(1, &self.memory_budget(), &self.spill_area())
     }
 
     /// `55006` if a schema change has altered a table that a calling statement is using.

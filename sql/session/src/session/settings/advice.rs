@@ -96,7 +96,6 @@ pub const ADVICE: &[Setting] = &[
     s("seq_page_cost", "1", COST, PLANNER),
     s("stats_fetch_consistency", "cache", Kind::Enum(&["none", "cache", "snapshot"]), LOG),
     s("temp_buffers", "1024", Kind::Blocks(100, 1_073_741_823), MEMORY),
-    s("temp_file_limit", "-1", Kind::Int(-1, COUNT), MEMORY),
     s("track_activities", "on", Kind::Bool, LOG),
     s("track_counts", "on", Kind::Bool, LOG),
     s("track_functions", "none", Kind::Enum(&["none", "pl", "all"]), LOG),
