@@ -1,5 +1,6 @@
 //! The two servers under comparison, private to the test: own data directory, own port, stopped when dropped.
 
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -55,26 +56,36 @@ impl Postgres {
     /// The same with the programs of another release.
     pub fn start_from(programs: &Path) -> anyhow::Result<Self> {
         let directory = tempfile::Builder::new().prefix("meridian-differential-pg").tempdir()?;
-        if is_root() {
-            run(Command::new("chown").arg("postgres").arg(directory.path()))?;
-        }
         let postgres = Self { programs: programs.to_owned(), directory, port: next_port()? };
-        let data = postgres.data();
-        run(program(programs, "initdb").args([
-            "-D",
-            &data,
-            "-U",
-            USER,
-            "--locale=C.UTF-8",
-            "--encoding=UTF8",
-            "--auth=trust",
-            "--no-sync",
-        ]))?;
+        postgres.create_data_directory()?;
         postgres.control(&["start"])?;
         let mut client = Client::connect(postgres.port, USER, "postgres")?;
         client.simple(&format!("CREATE DATABASE {DATABASE}"))?;
         wait_until_ready(postgres.port, "PostgreSQL", || Ok(()))?;
         Ok(postgres)
+    }
+
+    /// Copies the result of an earlier `initdb`, which takes ten times as long as the copy. The first test runs it, and keeps a copy beside its executable.
+    fn create_data_directory(&self) -> anyhow::Result<()> {
+        const OPTIONS: [&str; 6] = ["-U", USER, "--locale=C.UTF-8", "--encoding=UTF8", "--auth=trust", "--no-sync"];
+        let (data, mut version) = (self.data(), DefaultHasher::new());
+        (&self.programs, self.programs.join("initdb").metadata()?.modified()?, OPTIONS).hash(&mut version);
+        let template = std::env::current_exe()?.with_file_name(format!("postgres-template-{:x}", version.finish()));
+        let is_kept = template.exists();
+        if is_kept {
+            run(Command::new("cp").arg("-a").arg(&template).arg(&data))?;
+        }
+        if is_root() {
+            run(Command::new("chown").args(["-R", "postgres"]).arg(self.directory.path()))?;
+        }
+        if !is_kept {
+            run(program(&self.programs, "initdb").args(["-D", &data]).args(OPTIONS))?;
+            let staging = tempfile::tempdir_in(template.parent().context("an executable lies in a directory")?)?;
+            run(Command::new("cp").arg("-a").arg(&data).arg(staging.path()))?;
+            // This fails if another test was quicker.
+            let _ = std::fs::rename(staging.path().join("data"), &template);
+        }
+        Ok(())
     }
 
     /// Stops it without a checkpoint, and starts it again.
