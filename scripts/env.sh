@@ -1,8 +1,13 @@
 # Build environment shared by every script and by CI: source it, do not run it.
 # One target directory outside the checkout, a unity build of RocksDB, mold where it is installed.
 export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/meridian/target}"
+checkout=$(dirname "$(dirname "$(realpath "${BASH_SOURCE[0]}")")")
+if [ "$(cat "$CARGO_TARGET_DIR/checkout" 2>/dev/null)" != "$checkout" ]; then
+  "$checkout/scripts/lib/switch-checkout" "$(realpath -m "$CARGO_TARGET_DIR/checkout")"
+fi
 # Found by name, not by path: a changed CXX would have cargo build RocksDB again for every checkout.
-PATH="$(dirname "$(realpath "${BASH_SOURCE[0]}")")/bin:$PATH"
+PATH="$checkout/scripts/bin:$PATH"
+unset checkout
 export PATH CXX=g++-unity
 if command -v mold >/dev/null 2>&1; then
   export CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_RUSTFLAGS="-C link-arg=-fuse-ld=mold"

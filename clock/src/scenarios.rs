@@ -215,7 +215,7 @@ impl goldenscript::Runner for Script {
 
 #[test]
 fn scenarios() {
-    let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/src/scenarios");
+    let dir = "src/scenarios";
     let mut paths: Vec<_> = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).collect();
     paths.sort();
     assert!(!paths.is_empty());

@@ -41,7 +41,8 @@ impl Shapes {
 /// The lines that the release before has written, after having written those of today elsewhere if asked to.
 pub fn before(file: &Path, today: &BTreeSet<String>) -> BTreeSet<String> {
     if let Some(dir) = std::env::var_os("MERIDIAN_FORMS") {
-        let name = file.strip_prefix("/").unwrap_or(file).to_string_lossy().replace('/', ".");
+        let file = std::path::absolute(file).unwrap();
+        let name = file.strip_prefix("/").unwrap_or(&file).to_string_lossy().replace('/', ".");
         std::fs::write(Path::new(&dir).join(name), today.iter().map(|line| format!("{line}\n")).collect::<String>()).unwrap();
     }
     let text = std::fs::read_to_string(file).unwrap_or_else(|error| panic!("{}: {error}", file.display()));

@@ -297,7 +297,7 @@ mod tests {
             .with::<Order>()
             .with::<Duty>()
             .with::<crate::registry::Health>()
-            .check(&std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("src/registry/forms.txt"));
+            .check(std::path::Path::new("src/registry/forms.txt"));
     }
 
     /// What binaries that know no versions decode is what stood there before anything was added.

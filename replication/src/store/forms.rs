@@ -33,5 +33,5 @@ fn the_release_before_reads_messages_entries_and_stored_state() {
         .with::<ReplicaRecord>()
         .with::<Applied>()
         .with::<Mark>()
-        .check(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src/store/forms.txt"));
+        .check(Path::new("src/store/forms.txt"));
 }

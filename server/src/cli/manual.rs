@@ -104,7 +104,7 @@ fn in_page(text: &str) -> Vec<Named> {
 }
 
 fn pages() -> Vec<PathBuf> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let root = Path::new("..");
     let mut pages = vec![root.join("README.md"), root.join("ARCHITECTURE.md")];
     let mut folders = vec![root.join("docs")];
     while let Some(folder) = folders.pop() {
@@ -162,7 +162,7 @@ fn commands_are_cut_out_of_lines() {
 #[test]
 fn the_service_can_start_as_it_is_configured() {
     let file = crate::reference::service(CommandLine::command());
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operations");
+    let folder = Path::new("../docs/operations");
     let manual = ["deployment.md", "security.md"].map(|page| std::fs::read_to_string(folder.join(page)).unwrap()).concat();
     let lines = || file.lines().chain(manual.lines()).map(|line| line.trim_start_matches(['#', ' ']));
     let values = |name: &'static str| {

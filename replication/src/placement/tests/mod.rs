@@ -218,7 +218,7 @@ impl goldenscript::Runner for Script {
 
 #[test]
 fn scenarios() {
-    let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/src/placement/tests/scenarios");
+    let dir = "src/placement/tests/scenarios";
     let mut paths: Vec<_> = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).collect();
     paths.sort();
     assert!(!paths.is_empty());

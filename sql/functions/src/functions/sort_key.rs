@@ -57,7 +57,7 @@ mod tests {
     const SAMPLES: [&str; 7] = ["Aa ch-ddzs", "_10 9", "Ääß ñ", "Ййж Ωω", "กเก", "漢字かカー한", "$+😀"];
 
     fn locked_version(name: &str) -> String {
-        let lock = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../Cargo.lock")).unwrap();
+        let lock = std::fs::read_to_string("../../Cargo.lock").unwrap();
         let versions: Vec<&str> = lock.split(&format!("name = \"{name}\"\nversion = \"")).skip(1).collect();
         assert_eq!(versions.len(), 1, "{name} must be locked at one version");
         versions[0].split('"').next().unwrap().to_owned()

@@ -11,7 +11,7 @@
 //! | `Ranges` | built-in ranges | the cells in which they lie | `&&` `@>` `<@` `=` |
 //! | `Value` | every type that has an order | the value | `=` |
 //!
-//! **(N1)** A row that satisfies a condition has the terms that [`TermClass::asked`] names. A row that has these terms need not satisfy the condition, so
+//! **(TM1)** A row that satisfies a condition has the terms that [`TermClass::asked`] names. A row that has these terms need not satisfy the condition, so
 //! every reader of the index evaluates the condition again, unless [`TermClass::decides`] says that the terms alone decide it.
 //!
 //! The terms of a class never change: the entries of an index are compared with conditions for as long as the index lives. Other terms for the same value

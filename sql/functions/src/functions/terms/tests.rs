@@ -47,7 +47,7 @@ fn any_json() -> impl Strategy<Value = Jsonb> {
 }
 
 proptest! {
-    /// N1 for documents: whatever contains another value has the terms that are asked for.
+    /// TM1 for documents: whatever contains another value has the terms that are asked for.
     #[test]
     fn what_contains_has_the_terms(document in any_json(), wanted in any_json()) {
         if document.contains(&wanted) {
@@ -58,7 +58,7 @@ proptest! {
         }
     }
 
-    /// N1 for texts and patterns.
+    /// TM1 for texts and patterns.
     #[test]
     fn what_matches_has_the_trigrams(text in "[aAbBΣσςſsiİ ]{0,9}", pattern in "[aAbσΣsiİ %_]{0,8}", regex in "(a|bb|Σ|s|[ab]|b\\?|a\\+|\\(ab\\|ba\\)| |\\.){0,6}") {
         let value = Datum::text(&text);
@@ -126,7 +126,7 @@ fn arrays() {
 }
 
 proptest! {
-    /// N1 for ranges.
+    /// TM1 for ranges.
     #[test]
     fn what_overlaps_shares_a_cell(a in -300_i64..300, b in -300_i64..300, wide in 0..40_u32, lengths in (0_i64..50, 0_i64..50), open in 0..8_u32) {
         let range = |from: i64, length: i64, open: bool| {
