@@ -36,6 +36,9 @@ const UPDATE: &str = "MERIDIAN_API_UPDATE";
 /// The source tree of a release. If set, the test only adds what that release offers and the listing lacks.
 const RELEASE: &str = "MERIDIAN_API_RELEASE";
 
+/// The differences from the listing that releases have already made.
+const EARLIER_BREAKS: &str = include_str!("../earlier_breaks.txt");
+
 fn listing_file(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("listing/{name}.txt"))
 }
@@ -71,7 +74,11 @@ fn the_public_api_matches_the_listing() -> Result<()> {
     for (name, current) in &api.crates {
         differences.compare(name, &read_listing(name)?, current);
     }
-    let Differences { breaking, added, .. } = differences;
+    let Differences { mut breaking, added, .. } = differences;
+    for earlier in EARLIER_BREAKS.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+        let position = breaking.iter().position(|found| found == earlier);
+        breaking.remove(position.with_context(|| format!("delete this line of earlier_breaks.txt, which no longer holds: {earlier}"))?);
+    }
     ensure!(breaking.is_empty(), "these changes break programs that use a release:\n{}", breaking.join("\n"));
     if std::env::var_os(UPDATE).is_none() {
         ensure!(added.is_empty(), "make these items private, or add them to the listing with {UPDATE}=1:\n{}", added.join("\n"));
