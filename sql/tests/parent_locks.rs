@@ -87,3 +87,51 @@ fn a_child_gets_the_row_that_has_taken_over_the_key() {
         family(PARENTS[0])
     ));
 }
+
+/// Statements that change no key of the parent `a`.
+const KEEPING_KEYS: [&str; 4] = [
+    "update p set k = 'a', n = n + 1 where k = 'a'",
+    "update p set k = 'a', n = n + 1 where id = 1",
+    "update p set k = k, n = n + 1 where n >= 0",
+    "merge into p using (values ('a')) s (k) on p.k = s.k when matched then update set n = n + 1",
+];
+
+#[test]
+fn writers_of_children_may_both_update_the_parent_if_its_keys_stay() {
+    let covering = "create table p (id int primary key, k text, n int, unique (k) include (n))";
+    let other_indexes = format!("{}; create unique index on p (id, (n + 1)); create unique index on p (id) where n = 0", PARENTS[0]);
+    for parent in [PARENTS[0], PARENTS[1], PARENTS[3], covering, &other_indexes] {
+        for update in KEEPING_KEYS {
+            passes(&format!(
+                "{}
+                A: begin; insert into c values ('a')
+                B: begin; insert into c values ('a')
+                A: {update}
+                B: {update} => waits
+                A: commit
+                B: ...
+                B: commit
+                S: select n, (select count(*) from c) from p where k = 'a' => 2 2",
+                family(parent)
+            ));
+        }
+    }
+}
+
+#[test]
+fn a_change_of_a_key_waits_for_key_share() {
+    let merge = "merge into p using (values (1)) s (id) on p.id = s.id when matched then";
+    let changes = ["update p set k = 'z' where id = 1", "update p set k = k || 'z'"].map(str::to_owned);
+    let merges = ["update set k = 'z'", "update set id = 9", "delete"].map(|action| format!("{merge} {action}"));
+    for change in changes.into_iter().chain(merges) {
+        passes(&format!(
+            "{}
+            A: begin; select from p where id = 1 for key share
+            B: {change} => waits
+            A: commit
+            B: ...
+            S: select count(*) from p where id = 1 and k = 'a' => 0",
+            family(PARENTS[0])
+        ));
+    }
+}

@@ -13,6 +13,7 @@ use super::changed_keys::ChangedKeys;
 use super::checks::{check_constraints, check_views};
 use super::reentry::already_modified;
 use super::row_by_row::RowByRow;
+use super::update_locks::UpdateLocks;
 use super::writer::{Entry, TableWriter, UniqueKeys};
 use super::written_rows::WrittenRows;
 use crate::catalog::descriptor::TableDescriptor;
@@ -104,7 +105,7 @@ pub(super) async fn choose<'p>(
     // A key column is never NULL in a row that is there.
     let key = table.primary.keys.first().and_then(|k| table.columns.iter().position(|c| c.id == k.column)).unwrap_or(0);
     let (mut chosen, mut gets, mut rows) = (Vec::with_capacity(batch.len), Vec::new(), Vec::new());
-    let lock = Some(Locking { strength: LockStrength::Update, wait: cx.lock_wait(LockWait::Block(None)) });
+    let wait = cx.lock_wait(LockWait::Block(None));
     changed.load(writer, batch.rows().filter(|row| !matches!(row[key], Datum::Null)), cx).await?;
     for (at, row) in batch.rows().enumerate() {
         cancel::check()?;
@@ -115,7 +116,9 @@ pub(super) async fn choose<'p>(
             if !changed.insert(key.clone()) || cx.state.written.contains(&key) {
                 return Err(changed_twice());
             }
-            gets.push(Get { key: key.clone(), columns: Columns::All, lock });
+            let may_keep_keys = writer.is_referenced() && matches!(action, Some(MergeAction::Update(_)));
+            let strength = if may_keep_keys { LockStrength::NoKeyUpdate } else { LockStrength::Update };
+            gets.push(Get { key: key.clone(), columns: Columns::All, lock: Some(Locking { strength, wait }) });
             rows.push((at, key));
         }
         chosen.push(action);
@@ -247,17 +250,23 @@ impl Operator for MergeOperator {
         writer.prepare(cx).await?;
         fk::check_many_early(cx).await?;
         let chosen = choose(merge, &writer, &batch, &mut self.changed, cx).await?;
-        let (mut changes, mut keys) = (Vec::with_capacity(batch.len), Vec::new());
+        let (mut changes, mut keys, mut locks) = (Vec::with_capacity(batch.len), Vec::new(), UpdateLocks::default());
         for (row, action) in batch.rows().zip(chosen) {
             let Some(action) = action else { continue };
             let Some(change) = change(merge, &writer, action, row, cx).await? else { continue };
             match &change {
                 Change::Insert { entries, .. } => keys.extend(entries.iter().filter(|e| e.unique).map(|e| e.key.clone())),
-                Change::Update { before, after, .. } => keys.extend(writer.keys_to_learn(before, after)),
+                Change::Update { before, after, .. } => {
+                    keys.extend(writer.keys_to_learn(before, after));
+                    if writer.is_referenced() {
+                        locks.add(&writer, before, after)?;
+                    }
+                }
                 Change::Delete { entries, .. } => keys.extend(writer.keys_to_learn(entries, &[])),
             }
             changes.push((change, action, row));
         }
+        locks.take(cx).await?;
         let mut known = UniqueKeys::default();
         writer.learn(keys, &mut known, cx).await?;
         let mut returned = RowBatch::new(writer.reader.width + 3 + batch.width);

@@ -28,6 +28,7 @@ mod row_by_row;
 pub(crate) mod row_writer;
 mod stream_markers;
 pub mod update;
+mod update_locks;
 pub mod writer;
 pub mod written_rows;
 

@@ -6,11 +6,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use meridian_txn::api::{Columns, Get, LockStrength, LockWait, Locking};
+use meridian_txn::api::LockStrength;
 
 use super::checks::{check_policies, check_views, check_with_calls, must_stay_in_partition};
 use super::key_locks::KeyLocks;
 use super::reentry::must_be_unchanged;
+use super::update_locks::UpdateLocks;
 use super::writer::{Entry, TableWriter, UniqueKeys};
 use crate::catalog::descriptor::RelationDescriptor;
 use crate::catalog::partition::with_rows;
@@ -247,7 +248,7 @@ impl RowWriter {
         check_with_calls(&self.relation, checks, new, cx).await?;
         let (before, after) = (writer.entries_with_calls(old, checks, cx).await?, writer.entries_with_calls(new, checks, cx).await?);
         must_be_unchanged(writer, old, "updated", cx).await?;
-        lock_for_key_change(&before, &after, cx).await?;
+        lock_for_key_change(writer, &before, &after, cx).await?;
         let mut known = UniqueKeys::default();
         writer.learn(writer.keys_to_learn(&before, &after), &mut known, cx).await?;
         writer.prepare(cx).await?;
@@ -275,7 +276,7 @@ impl RowWriter {
         let Some(writer) = &self.table else { return Ok(()) };
         let entries = writer.entries_with_calls(old, checks, cx).await?;
         must_be_unchanged(writer, old, "deleted", cx).await?;
-        lock_for_key_change(&entries, &[], cx).await?;
+        lock_for_key_change(writer, &entries, &[], cx).await?;
         let mut known = UniqueKeys::default();
         writer.learn(writer.keys_to_learn(&entries, &[]), &mut known, cx).await?;
         cx.spill_writes().await?;
@@ -287,14 +288,11 @@ impl RowWriter {
     }
 }
 
-/// Locks a row `FOR UPDATE` if it gives up a unique key. The statement has chosen its lock by the columns that it sets, and a trigger may set others.
-async fn lock_for_key_change(before: &[Entry], after: &[Entry], cx: &mut ExecContext<'_>) -> Result<()> {
-    let gives_up_key = before.iter().any(|old| old.unique && after.iter().all(|new| new.key != old.key));
-    let Some(row) = before.first().filter(|row| gives_up_key && cx.txn.lock_strength(&row.key) != Some(LockStrength::Update)) else {
-        return Ok(());
-    };
-    let lock = Some(Locking { strength: LockStrength::Update, wait: cx.lock_wait(LockWait::Block(None)) });
-    cx.get(vec![Get { key: row.key.clone(), columns: Columns::All, lock }]).await.map(drop)
+/// Locks a row `FOR UPDATE` if it gives up a unique key. Any table needs this here, because a trigger may set other columns than the statement.
+async fn lock_for_key_change(writer: &TableWriter, before: &[Entry], after: &[Entry], cx: &mut ExecContext<'_>) -> Result<()> {
+    let mut locks = UpdateLocks::default();
+    locks.add(writer, before, after)?;
+    locks.take(cx).await
 }
 
 /// Fails if the BEFORE INSERT triggers of a partition, `last` the last of them, have moved the row out of it.

@@ -8,6 +8,7 @@ use async_trait::async_trait;
 use super::changed_keys::ChangedKeys;
 use super::checks::{check_constraints, check_views, has_view_checks};
 use super::row_by_row::RowByRow;
+use super::update_locks::UpdateLocks;
 use super::writer::{Entry, TableWriter, UniqueKeys};
 use crate::error::{Result, SqlError};
 use crate::exec::batch::RowBatch;
@@ -85,6 +86,13 @@ impl Writing {
             }
         }
         let ((before, after), mut known) = (self.entries(update, old, new, cx)?, UniqueKeys::default());
+        let mut locks = UpdateLocks::default();
+        if self.writer.is_referenced() {
+            locks.add(&self.writer, &before, &after)?;
+        }
+        if !locks.is_empty() {
+            Box::pin(locks.take(cx)).await?;
+        }
         let moved = self.writer.keys_to_learn(&before, &after);
         if !moved.is_empty() {
             Box::pin(self.writer.learn(moved, &mut known, cx)).await?;
@@ -177,12 +185,15 @@ impl Operator for UpdateOperator {
             values.retain(&keep);
         }
         let mut changes = Vec::with_capacity(batch.len);
-        let mut moved = Vec::new();
+        let (mut moved, mut locks) = (Vec::new(), UpdateLocks::default());
         for (source, values) in batch.rows().zip(values.rows()) {
             let old = &source[..width];
             let mut new = assigned(old, ordinals, values);
             let (before, after) = writing.entries(update, old, &mut new, cx)?;
             moved.extend(writer.keys_to_learn(&before, &after));
+            if writer.is_referenced() {
+                locks.add(writer, &before, &after)?;
+            }
             // The first entry is the row itself.
             if let (true, Some(old), Some(new)) = (moves, before.first(), after.first())
                 && old.key != new.key
@@ -191,6 +202,7 @@ impl Operator for UpdateOperator {
             }
             changes.push((before, new, after));
         }
+        locks.take(cx).await?;
         let mut known = UniqueKeys::default();
         writer.learn(moved, &mut known, cx).await?;
         let mut returned = RowBatch::new(batch.width);

@@ -351,6 +351,11 @@ impl TableWriter {
         Ok(())
     }
 
+    /// Whether a foreign key refers to the table.
+    pub(super) fn is_referenced(&self) -> bool {
+        self.relation.table().is_some_and(|table| !table.referenced_by.is_empty())
+    }
+
     /// The unique keys that changing `old` into `new` moves to.
     pub fn moved_keys(old: &[Entry], new: &[Entry]) -> Vec<Bytes> {
         new.iter().filter(|n| n.unique && !old.iter().any(|o| o.layout == n.layout && o.key == n.key)).map(|n| n.key.clone()).collect()

@@ -77,8 +77,9 @@ impl Binder<'_> {
         let shown = self.asked.is_read(written.place);
         let target_rel = self.target_rows(target_rel, &written, &target, PolicyCommand::Update, shown)?;
         let (rel, mut others) = joined(target_rel, from, condition);
+        // If foreign keys refer to the table, the executor strengthens the lock of each row whose secondary key does change.
         let changes_key = assignments.iter().any(|(id, _)| {
-            table.all_indexes().any(|i| i.unique && i.keys.iter().any(|k| k.column == *id))
+            (table.referenced_by.is_empty() && table.all_indexes().any(|i| i.unique && i.keys.iter().any(|k| k.column == *id)))
                 || table.primary.keys.iter().any(|k| k.column == *id)
                 || relation.divided().is_some_and(|p| p.rests_on(&table, *id))
         });
