@@ -127,3 +127,14 @@ show temp_file_limit;
 select setting, unit from pg_settings where name = 'temp_file_limit';
 set temp_file_limit = -1;
 show temp_file_limit;
+
+-- GROUP BY the primary key of an inheritance parent. Its heirs may repeat a key.
+create table vehicle (id int primary key, name text collate "C", doc json);
+create table truck (axles int) inherits (vehicle);
+insert into vehicle values (1, 'one', '1'), (2, null, '2');
+insert into truck values (1, 'one', '1', 3), (3, 'three', '3', 4);
+select id, name, doc, count(*), (select upper(v.name)) from vehicle v group by id having name is distinct from 'x' order by name, id;
+select v from vehicle v group by id order by id;
+select name, count(*) from vehicle group by id, rollup (id % 2) order by 1, 2;
+select name from vehicle group by rollup (id);
+select name from (select * from vehicle) s group by id;

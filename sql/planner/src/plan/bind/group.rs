@@ -8,13 +8,13 @@ use sqlparser::ast::{self, GroupByExpr, Spanned};
 use sqlparser::tokenizer::Span;
 
 use super::Binder;
-use super::scope::{RelEntry, RelKind, ScopeCol, SetCall};
+use super::scope::{RelEntry, RelKind, RowSource, ScopeCol, SetCall};
 use super::select::{Item, Key, filter};
 use crate::catalog::descriptor::IndexState;
 use crate::error::{Result, SqlError, SqlState};
-use crate::functions::Volatility;
+use crate::functions::{Volatility, resolve_function};
 use crate::grammar::ast_extensions::ExprNode;
-use crate::plan::expr::Expr;
+use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::logical::*;
 use crate::plan::node::*;
 use crate::types::DataType;
@@ -28,6 +28,8 @@ pub(super) struct Grouping {
     items: Vec<(usize, ColId)>,
     /// Columns of FROM that subqueries read, with the group columns that hold their values.
     read_by_subqueries: Vec<(ColId, ColId)>,
+    /// Columns of FROM that are taken from any row of the group, with the columns that hold these values.
+    sampled: Vec<(ColId, ColId)>,
 }
 
 /// An element of GROUP BY, and the item of the select list that it is.
@@ -243,7 +245,7 @@ impl Binder<'_> {
         items: &mut [Item],
         keys: Vec<&mut Key>,
         windows: &mut [super::scope::PendingWindow],
-        set_calls: &mut [(ColId, crate::plan::expr::FunctionRef, Vec<Expr>, DataType)],
+        set_calls: &mut [(ColId, FunctionRef, Vec<Expr>, DataType)],
     ) -> Result<Rel> {
         for (_, group) in &grouping.groups {
             if group.ty() == DataType::JSON {
@@ -295,6 +297,11 @@ impl Binder<'_> {
                 self.regroup(e, &mut grouping, &local)?;
             }
         }
+        for (id, sample) in &grouping.sampled {
+            let (value, ty) = (self.column_expr(*id), self.cols[*id].ty);
+            let function = FunctionRef(resolve_function("any_value", &[ty], false)?.def);
+            calls.push((*sample, AggregateCall { function, args: vec![value], distinct: false, order: Vec::new(), filter: None, ty }));
+        }
         let mut rel =
             Rel::Aggregate(Box::new(AggregateRel { input: rel, groups: grouping.groups, sets: grouping.sets, calls, grouping: marks }));
         if !grouping.read_by_subqueries.is_empty() {
@@ -344,6 +351,10 @@ impl Binder<'_> {
                 if !local.contains(&id) || self.depends_on_group(id, grouping) {
                     return Ok(());
                 }
+                if let Some(sample) = self.sample_of_parent(id, grouping) {
+                    *ordinal = sample;
+                    return Ok(());
+                }
                 // What a join has merged is grouped if what it is made of is.
                 if let Some(mut value) = self.merged.get(&id).cloned()
                     && self.regroup(&mut value, grouping, local).is_ok()
@@ -361,9 +372,10 @@ impl Binder<'_> {
                     if !local.contains(&id) || grouping.groups.iter().any(|g| g.0 == id) {
                         continue;
                     }
-                    if let Some((group, _)) = grouping.groups.iter().find(|g| column(g) == Some(id)) {
-                        if !grouping.read_by_subqueries.contains(&(id, *group)) {
-                            grouping.read_by_subqueries.push((id, *group));
+                    let group = grouping.groups.iter().find(|g| column(g) == Some(id)).map(|g| g.0);
+                    if let Some(group) = group.or_else(|| self.sample_of_parent(id, grouping)) {
+                        if !grouping.read_by_subqueries.contains(&(id, group)) {
+                            grouping.read_by_subqueries.push((id, group));
                         }
                         continue;
                     }
@@ -421,6 +433,19 @@ impl Binder<'_> {
         }
         depends
     }
+
+    /// The same for an inheritance parent. Its key is not unique among its heirs, so the column takes its value from any row of the group.
+    fn sample_of_parent(&mut self, id: ColId, grouping: &mut Grouping) -> Option<ColId> {
+        if let Some((_, sample)) = grouping.sampled.iter().find(|sampled| sampled.0 == id) {
+            return Some(*sample);
+        }
+        let entry = table_with(&self.scopes.last()?.entries, id)?;
+        let has_heirs = !self.cx.catalog.relations.get(&entry.oid?)?.heirs.is_empty();
+        self.keys_of_parents.get(&entry.cols.first()?.id).filter(|key| has_heirs && grouping.always_has(key))?;
+        let sample = self.column_for(self.cols[id].name.clone(), &self.column_expr(id));
+        grouping.sampled.push((id, sample));
+        Some(sample)
+    }
 }
 
 impl Grouping {
@@ -428,6 +453,12 @@ impl Grouping {
     fn is_left_out_of_a_set(&self, id: ColId) -> bool {
         let at = self.groups.iter().position(|group| group.0 == id || column(group) == Some(id));
         at.is_some_and(|at| self.sets.iter().any(|set| !set.contains(&at)))
+    }
+
+    /// Whether every grouping set has these columns.
+    fn always_has(&self, columns: &[ColId]) -> bool {
+        let in_all = |at: usize| self.sets.iter().all(|set| set.contains(&at));
+        columns.iter().all(|id| self.groups.iter().enumerate().any(|(at, group)| in_all(at) && column(group) == Some(*id)))
     }
 
     fn add_to_all_sets(&mut self, id: ColId, expr: Expr) {
@@ -441,18 +472,21 @@ fn table_with(entries: &[RelEntry], id: ColId) -> Option<&RelEntry> {
     entries.iter().find_map(|entry| match (&entry.kind, &entry.table) {
         (RelKind::Join(inner), _) => table_with(inner, id),
         (_, Some((_, cols))) if cols.iter().any(|col| col.0 == id) || entry.cols.iter().any(|col| col.id == id) => Some(entry),
+        (RelKind::Relation, None) if entry.cols.iter().any(|col| col.id == id) => Some(entry),
         _ => None,
     })
 }
 
 /// Whether every grouping set has the whole primary key of this table.
 fn has_grouped_key(entry: &RelEntry, grouping: &Grouping) -> bool {
-    let in_all = |at: usize| grouping.sets.iter().all(|set| set.contains(&at));
-    let groups: Vec<ColId> =
-        grouping.groups.iter().enumerate().filter(|(at, _)| in_all(*at)).filter_map(|(_, group)| column(group)).collect();
-    let Some((table, cols)) = entry.table.as_ref().and_then(|(relation, cols)| Some((relation.table()?, cols))) else { return false };
-    let Some(key) = table.primary_key().filter(|key| key.deferrable.is_none() && key.state == IndexState::Public) else { return false };
-    !key.declared().is_empty() && key.declared().iter().all(|k| cols.iter().any(|c| c.1 == k.column && groups.contains(&c.0)))
+    entry.table.as_ref().and_then(determining_key).is_some_and(|key| grouping.always_has(&key))
+}
+
+/// The columns of a table's primary key, if it determines the other columns at all times.
+pub(super) fn determining_key((relation, cols): &RowSource) -> Option<Vec<ColId>> {
+    let key = relation.table()?.primary_key().filter(|key| key.deferrable.is_none() && key.state == IndexState::Public)?;
+    let columns = key.declared().iter().map(|part| cols.iter().find(|col| col.1 == part.column).map(|col| col.0));
+    columns.collect::<Option<Vec<_>>>().filter(|columns| !columns.is_empty())
 }
 
 /// The column that a group is, if it is a mere column.

@@ -32,6 +32,12 @@ struct Member {
 }
 
 impl Member {
+    /// Where the columns of the key that GROUP BY can rely on are among the named ones.
+    fn key_positions(&self) -> Option<Vec<usize>> {
+        let key = super::group::determining_key(self.table.as_ref()?)?;
+        key.iter().map(|id| self.named.iter().position(|named| named == id)).collect()
+    }
+
     /// The table, with the columns of the union in the place of its own.
     fn in_union(self, union: &[ColId]) -> Option<RowSource> {
         let (table, own) = self.table?;
@@ -110,6 +116,7 @@ impl Binder<'_> {
             heirs.push((rel, self.member(&entry, &names, is_keyed.then_some(&mut key_types))));
         }
         let mut all = self.rows_of_one(rel, &parent, &key_types);
+        let key_positions = parent.key_positions();
         let mut members = vec![parent];
         for (rel, member) in heirs {
             let rows = self.rows_of_one(rel, &member, &key_types);
@@ -119,6 +126,7 @@ impl Binder<'_> {
         let (rel, ids) = all;
         if let (false, [first, .., oid]) = (names.is_empty(), &ids[..]) {
             self.oids_of_heirs.insert(*first, *oid);
+            self.keys_of_parents.extend(key_positions.map(|positions| (*first, positions.into_iter().map(|at| ids[at]).collect())));
         }
         let sources: Vec<RowSource> = members.into_iter().filter(|_| is_keyed).filter_map(|member| member.in_union(&ids)).collect();
         if let Some(members) = &mut self.top().cursor_members {

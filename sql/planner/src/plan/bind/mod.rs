@@ -283,6 +283,8 @@ pub struct Binder<'a> {
     pub(super) wanted: Options,
     /// The OID of the table that each row is in, by the first column of a table that others inherit from.
     pub(super) oids_of_heirs: FxHashMap<ColId, ColId>,
+    /// The columns of the primary key of an inheritance parent in FROM, by its first column.
+    pub(super) keys_of_parents: FxHashMap<ColId, Vec<ColId>>,
     /// A column that `*` leaves out and that can be named all the same, by the first column that its table shows.
     pub(super) unlisted: FxHashMap<ColId, scope::ScopeCol>,
     /// The system columns of a relation, by the first column that it shows.
@@ -369,6 +371,7 @@ impl<'a> Binder<'a> {
             options: Options::default(),
             wanted: Options::default(),
             oids_of_heirs: FxHashMap::default(),
+            keys_of_parents: FxHashMap::default(),
             unlisted: FxHashMap::default(),
             system_rows: FxHashMap::default(),
             has_ctid: false,
