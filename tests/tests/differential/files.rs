@@ -102,6 +102,6 @@ tests_with_switch! {
 // The files with the most kinds of plans and writes, on a node that changes its methods after a few rows.
 tests_with_switch! {
     low_thresholds, "MERIDIAN_LOW_THRESHOLDS" = "1";
-    aggregates dml exclusion inverted joins keys_in_combination migrations nondeterministic_keys partition_foreign_keys subqueries
+    aggregates bulk dml exclusion inverted joins keys_in_combination migrations nondeterministic_keys partition_foreign_keys subqueries
     triggers_and_keys triggers_order
 }

@@ -68,6 +68,11 @@ impl Point {
     pub fn is_guess(&self) -> bool {
         !self.is_locked() && self.valid_at == Timestamp::ZERO
     }
+
+    /// A guess, or a read whose lock was released: no snapshot is known at which it held, so only its value can be validated.
+    fn has_no_snapshot(&self) -> bool {
+        !self.is_locked() && !self.in_span && self.valid_at <= Timestamp::ZERO.next()
+    }
 }
 
 /// A key that the transaction knows without having read it.
@@ -89,6 +94,8 @@ pub struct ReadSet {
     points: BTreeMap<Key, Point>,
     /// Points that no lock keeps.
     unlocked: usize,
+    /// How many of those could not be merged into spans the last time.
+    unmerged: usize,
     relied: FxHashMap<Key, Relied>,
     lists: Vec<Arc<[Known]>>,
     /// Has its value for as long as all that is relied on has.
@@ -333,7 +340,7 @@ impl ReadSet {
     }
 
     fn make_room(&mut self) {
-        if self.unlocked + self.spans.len() >= EXACT_READS.get() {
+        if self.unlocked + self.spans.len() >= EXACT_READS.get() + self.unmerged {
             self.coarsen();
         }
     }
@@ -341,7 +348,7 @@ impl ReadSet {
     /// Makes few reads of many: neighbours become one stretch, and what was read there holds if nobody has written there since. That asks for more than need be, so
     /// that somebody may find a conflict where there is none, and never the other way round.
     fn coarsen(&mut self) {
-        let unkept = self.points.iter().filter(|(_, p)| !p.is_locked() && !p.in_span);
+        let unkept = self.points.iter().filter(|(_, p)| !p.is_locked() && !p.in_span && !p.has_no_snapshot());
         let mut all: Vec<(Span, Timestamp)> = unkept.map(|(key, p)| (Span::point(key.clone()), p.valid_at)).collect();
         all.extend(self.spans.drain(..).map(|read| (read.span, read.valid_at)));
         all.sort_unstable_by(|a, b| a.0.cmp(&b.0));
@@ -364,8 +371,9 @@ impl ReadSet {
             let (direction, columns) = (Direction::Forward, Columns::Existence);
             self.spans.push(SpanRead { span, direction, columns, program: None, digest: UNTOUCHED, valid_at });
         }
-        self.points.retain(|_, p| p.is_locked());
-        self.unlocked = 0;
+        self.points.retain(|_, p| p.is_locked() || p.has_no_snapshot());
+        self.unlocked = self.points.values().filter(|p| !p.is_locked()).count();
+        self.unmerged = self.unlocked;
     }
 
     /// The reads to validate at `at`. `written`: keys whose landing checks them itself (C4). `locked`: whether locked reads count (at commit they
@@ -497,6 +505,20 @@ mod tests {
         assert!(!reads.any_plain());
         reads.forget_plain();
         assert_eq!(reads.len(), EXACT_READS.get() + 11);
+    }
+
+    #[test]
+    fn a_released_lock_does_not_make_merged_reads_older() {
+        let mut reads = ReadSet::default();
+        let released = key(1, 7);
+        reads.locked(&released, &ALL, None, None, LOCK).unwrap();
+        reads.restore_lock(&released, None, true);
+        for n in 0..EXACT_READS.get() + 5 {
+            read(&mut reads, &key(1, 10 * n), 4);
+        }
+        let due = reads.to_validate(Timestamp::from_raw(9), &|_| false, true, false);
+        assert!(!due.spans.is_empty() && due.spans.iter().all(|read| read.valid_at == Timestamp::from_raw(4)));
+        assert!(due.points.iter().any(|read| read.key == released));
     }
 
     #[test]
