@@ -190,7 +190,7 @@ fn a_conflict_stops_a_subscription_and_names_its_row() -> Result<()> {
     subscriber.wait_for("SHOW SUBSCRIPTIONS", "s|streaming")?;
     subscriber.run("DELETE FROM t WHERE id = 9")?;
     publisher.run("UPDATE t SET v = 'd' WHERE id = 9")?;
-    subscriber.wait_for("SHOW SUBSCRIPTIONS", "was not found. Row (\"id\")=(9)")
+    subscriber.wait_for("SHOW SUBSCRIPTIONS", "was not found. Row (id)=(9)")
 }
 
 #[test]

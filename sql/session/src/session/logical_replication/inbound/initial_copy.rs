@@ -71,8 +71,9 @@ impl Worker {
         tables: &Tables,
     ) -> Result<()> {
         let is_generated = |name: &&String| columns(local).iter().any(|column| column.name == **name && column.generated.is_some());
-        let list = remote.columns.iter().filter(|name| !is_generated(name)).map(|name| quote(name)).collect::<Vec<_>>().join(", ");
-        publisher.start_copy(&remote.copy_out(&list)).await?;
+        let names: Vec<&str> = remote.columns.iter().filter(|name| !is_generated(name)).map(String::as_str).collect();
+        publisher.start_copy(&remote.copy_out(&names)).await?;
+        let list = names.into_iter().map(quote).collect::<Vec<_>>().join(", ");
         let list = if list.is_empty() { list } else { format!("({list})") };
         session.simple_query("BEGIN; SET CONSTRAINTS ALL DEFERRED", &mut TextRows::default()).await?;
         let copy_in = format!("COPY {}.{} {list} FROM STDIN", quote(&remote.schema), quote(&remote.name));

@@ -9,7 +9,6 @@ use bytes::Bytes;
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
 use crate::catalog::replication::Subscription;
 use crate::catalog::snapshot::CatalogSnapshot;
-use crate::ddl::quote;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::quote_literal;
 use crate::session::Database;
@@ -73,7 +72,10 @@ pub(super) struct RemoteTable {
 
 impl RemoteTable {
     /// The statement that sends these columns of its published rows.
-    pub fn copy_out(&self, columns: &str) -> String {
+    pub fn copy_out(&self, columns: &[&str]) -> String {
+        // A later version of PostgreSQL may reserve more words, such as `system_user`.
+        let quote = |name: &str| format!("\"{}\"", name.replace('"', "\"\""));
+        let columns = columns.iter().map(|name| quote(name)).collect::<Vec<_>>().join(", ");
         let filters: Option<Vec<String>> = self.filters.values().map(|filter| Some(format!("({})", filter.as_ref()?))).collect();
         let (filter, only) =
             (filters.map_or_else(|| "true".into(), |all| all.join(" OR ")), if self.is_partitioned { "" } else { "ONLY " });
@@ -107,4 +109,15 @@ pub(super) fn local_table<'c>(catalog: &'c CatalogSnapshot, database: Oid, schem
     let missing = || format!("logical replication target table \"{schema}.{name}\" does not exist");
     let is_table = |found: &&RelationDescriptor| found.partition.is_some() || found.table().is_some() && found.materialized.is_none();
     found.map(|found| &**found).filter(is_table).ok_or_else(|| SqlError::new(SqlState::UNDEFINED_TABLE, missing()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_name_is_quoted_for_the_publisher() {
+        let table = RemoteTable { schema: "s".into(), name: "a\"b".into(), filters: [("p".into(), None)].into(), ..RemoteTable::default() };
+        assert_eq!(table.copy_out(&["system_user"]), r#"COPY (SELECT "system_user" FROM ONLY "s"."a""b" WHERE true) TO STDOUT"#);
+    }
 }
