@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use meridian_clock::controls::Mechanism;
+use meridian_txn::api::Kv;
 use meridian_txn::solo::NetworkFaults;
 use tokio::time::sleep;
 
@@ -13,19 +14,22 @@ async fn values(client: &mut Client, query: &str) -> String {
     client.run(query).await.map_or_else(|error| error.code.as_str().to_owned(), |rows| rows.concat().join(" "))
 }
 
-/// The errors of a session whose transactions write two ranges, and meet the intents of their predecessors.
+/// The errors of a session that meets the intents of its previous transaction: one range is on its own node, and the other is far away.
 async fn errors_of_a_lone_session() -> Vec<String> {
     let gateways = Gateways::start(3).await;
-    let mut client = gateways.client(1).await;
+    let mut client = gateways.client(2).await;
     client.all("create table x (id int primary key); create table y (id int primary key, n int); insert into y values (1, 0)").await;
-    client.all("alter table y split at values (0); set deadlock_timeout = '1ms'").await;
-    gateways.cluster.set_apply_delay(Some(Duration::from_millis(400)));
+    client.all("alter table y split at values (0)").await;
+    let [_, range_of_x, _] = gateways.cluster.ranges()[..] else { panic!("the catalog and each table have a range") };
+    gateways.cluster.move_lease(range_of_x, gateways.nodes[2].node()).await;
+    gateways.cluster.set_apply_delay(Some(Duration::from_millis(300)));
+    gateways.cluster.set_network(NetworkFaults { delay_ms_max: 300, ..NetworkFaults::default() });
     let mut errors = Vec::new();
     for n in 0..20 {
         let statements = [&*format!("insert into x values ({n})"), "update y set n = n + 1", &format!("delete from x where id < {n}")];
         errors.extend(client.block(&statements, Duration::ZERO).await.err().map(|error| error.code.as_str().to_owned()));
     }
-    errors.extend(gateways.database(1).counters.retries_by_cause.all().filter(|(_, n)| *n > 0).map(|(cause, _)| cause.to_owned()));
+    errors.extend(gateways.database(2).counters.retries_by_cause.all().filter(|(_, n)| *n > 0).map(|(cause, _)| cause.to_owned()));
     errors
 }
 
@@ -34,11 +38,11 @@ fn a_session_does_not_deadlock_with_its_previous_transaction() {
     simulated(async {
         assert_eq!(errors_of_a_lone_session().await, Vec::<String>::new());
         switch_off_for_this_run(Mechanism::DecidedAttempts);
-        assert_ne!(errors_of_a_lone_session().await, Vec::<String>::new());
+        assert!(errors_of_a_lone_session().await.contains(&"40P01".to_owned()));
     });
 }
 
-/// How many writers get `40P01` beside the build of a unique index. No two of them touch the same row.
+/// How many writers get `40P01` beside the builds of a unique index. No two of them touch the same row.
 async fn deadlocks_beside_an_index_build() -> usize {
     let gateways = Gateways::start(5).await;
     let mut builder = gateways.client(1).await;
@@ -58,7 +62,9 @@ async fn deadlocks_beside_an_index_build() -> usize {
             deadlocks
         }));
     }
-    builder.all("create unique index on t (k)").await;
+    for _ in 0..6 {
+        builder.all("drop index concurrently if exists t_k; create unique index concurrently t_k on t (k)").await;
+    }
     let mut deadlocks = 0;
     for writer in writers {
         deadlocks += writer.await.unwrap();

@@ -3,6 +3,8 @@
 use std::sync::atomic::Ordering;
 
 use super::*;
+use crate::store::closed_record::{self, ClosedAt, ClosedRecord};
+use crate::store::layout::StoreKey;
 
 const TABLES: RangeId = RangeId(3);
 const SECOND: Duration = Duration::from_secs(1);
@@ -73,11 +75,19 @@ async fn a_slow_leader_stays_when_the_quorum_needs_it() {
 async fn probes_of_a_slow_disk_leave_the_record_of_closed_timestamps() {
     let world = monitored(4).await;
     world.run(10 * SECOND).await;
+    // A node stores the record with its time mark, which these clocks do not have.
+    for store in world.stores() {
+        let replica = store.ctx.map.read().all().find(|handle| handle.range_id() == TABLES).unwrap().replica_id();
+        let record = ClosedRecord::from([(TABLES, ClosedAt { replica, index: 1, closed: meridian_clock::Timestamp::ZERO })]);
+        let mut batch = meridian_storage::engine::Batch::new();
+        batch.put(meridian_storage::engine::Space::Log, StoreKey::ClosedTimestamps.key(), crate::store::codec::to_bytes(&record));
+        store.ctx.engine.append(&batch).unwrap();
+    }
     set_sync_time(&world, 3, 400 * MS);
     for _ in 0..60 {
         world.run(100 * MS).await;
         for (id, node) in &world.nodes {
-            assert!(crate::store::closed_record::read(&*node.engine).unwrap().contains_key(&TABLES), "{id} has no record");
+            assert!(closed_record::read(&*node.engine).unwrap().contains_key(&TABLES), "{id} has no record");
         }
     }
 }
