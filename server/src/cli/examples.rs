@@ -14,6 +14,7 @@ Examples:
   # For development, without TLS or passwords
   meridian start-single-node --data-dir data --insecure
   # With certificates from `meridian cert`, and a directory for backups
+  mkdir backups
   meridian start-single-node --data-dir data --certs-dir certs --backup-dir backups";
 
 pub(super) const START: &str = "\
