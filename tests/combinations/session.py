@@ -1,7 +1,7 @@
 """A session in a database of its own, which is dropped afterwards. Answers keep the server's text for each value."""
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import dataclass, field
 
 import psycopg
@@ -70,7 +70,8 @@ def fresh_database(url: str, name: str, options: str) -> Iterator[Session]:
     with connect(url) as administrator:
         administrator.execute(f"CREATE DATABASE {name} {options}")
         try:
-            with connect(make_conninfo(url, dbname=name)) as connection:
+            # The connection's own context manager would commit a transaction that a mismatch has left open.
+            with closing(connect(make_conninfo(url, dbname=name))) as connection:
                 yield Session(connection)
         finally:
             administrator.execute(f"DROP DATABASE {name} WITH (FORCE)")
