@@ -76,7 +76,7 @@ recorded_seeds! {
     notification_loss: NotificationLoss, 7;
     notification_lease: NotificationLease, 2;
     period_locks: PeriodLocks, 1;
-    partition_exits: PartitionExits, 1;
+    partition_exits: PartitionExits, 2;
     xmin_waits_for_writers: XminWaitsForWriters, 5;
     ctid_checksum: CtidChecksum, 1;
     restart_reads: RestartReads, 1;
