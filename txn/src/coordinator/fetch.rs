@@ -452,7 +452,7 @@ impl Txn {
             let limit = if scan.limit_rows == 0 {
                 SPILLED_PAGE_INTENTS.get()
             } else {
-                (scan.limit_rows + deleted_ahead as u64).min(SPILLED_PAGE_INTENTS.get())
+                scan.limit_rows.saturating_add(deleted_ahead as u64).min(SPILLED_PAGE_INTENTS.get())
             };
             let spilled = if has_spilled { Box::pin(self.scan_spilled(&span, scan.direction, explicit, limit)).await? } else { None };
             let (asked, spilled) = spilled.as_ref().map_or((&span, &[][..]), |spilled| (&spilled.span, &spilled.rows[..]));
