@@ -138,3 +138,18 @@ select v from vehicle v group by id order by id;
 select name, count(*) from vehicle group by id, rollup (id % 2) order by 1, 2;
 select name from vehicle group by rollup (id);
 select name from (select * from vehicle) s group by id;
+
+-- SET DEFAULT to the key that goes fails at the statement, also if the constraint is deferred.
+create table shelf (id int primary key);
+create table book (shelf int default 1 references shelf on delete set default on update set default deferrable initially deferred);
+insert into shelf values (1), (2), (3);
+insert into book values (1), (2), (3);
+begin;
+delete from shelf where id = 2;
+update shelf set id = 4 where id = 3;
+select * from book;
+savepoint a;
+delete from shelf where id = 1;
+rollback to a;
+update shelf set id = 5 where id = 1;
+rollback;

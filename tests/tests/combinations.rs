@@ -15,7 +15,7 @@ use meridian_tests::process::{Scratch, Server, ServerOptions, binary, port};
 /// * 7 and 9: a foreign key action reaches a child once for every parent.
 /// * 125: `ON UPDATE RESTRICT` lets a key change its spelling.
 /// * 309 and 368: a join on a case-insensitive key loses rows. Both have thousands of rows.
-const SEEDS: &str = "3,5,7-11,125,309,368";
+const SEEDS: &str = "3,5,7-11,125,167,251,309,368";
 
 /// Debian installs `python3-psycopg` for this interpreter.
 const PYTHON: &str = "/usr/bin/python3";

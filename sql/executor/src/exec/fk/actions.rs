@@ -219,6 +219,11 @@ async fn apply(
     cx.deferred.triggers.depth -= 1;
     let changed = changed?;
     cx.state.checks.has_changed_children |= changed;
+    if changed && action == ReferentialAction::SetDefault && cx.deferred.puts_off(key.timing()) {
+        // The check below is part of the action, and an action is never deferred.
+        cx.txn.begin_statement();
+        return check_no_children(key, &old, cx).await;
+    }
     if changed && (action == ReferentialAction::SetDefault || new.is_some() && may_round(key)?) {
         // The default, or the rounded new key, may be the very key that goes: then the row still refers to it (PostgreSQL checks this in the same way).
         cx.state.checks.checks.extend(old.into_iter().map(|values| Check::NoChildren { key: key.clone(), values }));
