@@ -14,6 +14,8 @@ use meridian_tests::process::{Scratch, Server, ServerOptions, binary, port};
 /// * 5: `GROUP BY` a case-insensitive primary key is refused.
 /// * 7 and 9: a foreign key action reaches a child once for every parent.
 /// * 125: `ON UPDATE RESTRICT` lets a key change its spelling.
+/// * 167: with low thresholds, the limit of a scan behind many own deletes overflows.
+/// * 251: `SET DEFAULT` to the deleted key passes under a deferred constraint.
 /// * 309 and 368: a join on a case-insensitive key loses rows. Both have thousands of rows.
 const SEEDS: &str = "3,5,7-11,125,167,251,309,368";
 
