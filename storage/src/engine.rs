@@ -170,6 +170,23 @@ pub trait Cursor {
     fn status(&self) -> Result<()>;
 }
 
+/// The free space of a store's disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DiskSpace {
+    /// Bytes that can be written before the store refuses proposals.
+    pub available: u64,
+    /// Bytes that the store keeps free beyond those.
+    pub reserve: u64,
+}
+
+impl DiskSpace {
+    /// The space of a disk with `free` bytes, of which the store keeps `reserve` free.
+    pub fn new(free: u64, reserve: u64) -> Self {
+        DiskSpace { available: free.saturating_sub(reserve), reserve }
+    }
+}
+
 /// The disk seam. All calls may block on the disk; none may be made while holding a lock that a reader needs.
 pub trait Engine: Reader + std::fmt::Debug + 'static {
     /// A frozen view of all spaces at once.
@@ -180,6 +197,10 @@ pub trait Engine: Reader + std::fmt::Debug + 'static {
     /// The same for a proposal that writes only cluster state or the catalog. It may use a part of the disk's reserve, since dropping a table is such a write.
     fn admit_metadata_proposal(&self, bytes: u64) -> Result<()> {
         self.admit_proposal(bytes)
+    }
+    /// The free space of the disk; `None` if it is unlimited or unknown.
+    fn disk_space(&self) -> Option<DiskSpace> {
+        None
     }
     /// Whether flushes or compactions lag so far that the engine will soon stall all writers. Bulk writers wait then.
     fn is_backlogged(&self) -> bool {

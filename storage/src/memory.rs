@@ -336,6 +336,11 @@ impl Engine for MemoryEngine {
         Ok(())
     }
 
+    fn disk_space(&self) -> Option<crate::engine::DiskSpace> {
+        let state = self.state.read();
+        state.capacity.map(|capacity| crate::engine::DiskSpace::new(capacity.saturating_sub(state.used), 0))
+    }
+
     fn approximate_size(&self, space: Space, start: &[u8], end: &[u8]) -> Result<u64> {
         let state = self.state.read();
         state.alive()?;

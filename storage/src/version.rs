@@ -46,8 +46,10 @@ impl Version {
     pub(crate) const ENCRYPTED_STORES: Version = Version(9);
     /// The first in which stores keep the closed timestamps of quiet ranges.
     pub const STORED_CLOSED_TIMESTAMPS: Version = Version(9);
+    /// The first with relayed requests, windowed snapshots, connections for liveness, placement by bytes, and five voters for system ranges.
+    pub const LARGE_CLUSTERS: Version = Version(10);
     /// The newest that this release reads and writes.
-    pub const NEWEST: Version = Version::SPILLED_WRITES;
+    pub const NEWEST: Version = Version::LARGE_CLUSTERS;
 
     /// The newest that this process reads and writes: [`Version::NEWEST`], save that a debug build can be told to be an older release, for tests of upgrades.
     pub fn newest() -> Version {

@@ -16,11 +16,27 @@ pub enum Mechanism {
     IndexBuildYields,
     /// The deadlock detector separates an attempt from its session once its outcome is decided. Off: only once its intents are resolved.
     DecidedAttempts,
+    /// System ranges have as many voters as the most replicated table, and five on five nodes. Off: they have the default number.
+    SystemReplication,
+    /// A request to an unreachable node goes through any node that reaches it. Off: only through a voter of its range.
+    Relays,
+    /// Raft's workers bound their rounds and pace elections, and heartbeats do not wait for them. Off: none of this.
+    ElectionPacing,
+    /// A read mark that the timestamp cache evicts raises the low-water mark. Off: the cache forgets the read.
+    EvictedReads,
 }
 
 impl Mechanism {
     /// The variants other than [`Mechanism::Control`].
-    const OWN: &[Mechanism] = &[Mechanism::ParentRowLock, Mechanism::IndexBuildYields, Mechanism::DecidedAttempts];
+    const OWN: &[Mechanism] = &[
+        Mechanism::ParentRowLock,
+        Mechanism::IndexBuildYields,
+        Mechanism::DecidedAttempts,
+        Mechanism::SystemReplication,
+        Mechanism::Relays,
+        Mechanism::ElectionPacing,
+        Mechanism::EvictedReads,
+    ];
 
     /// All of them.
     pub fn all() -> impl Iterator<Item = Mechanism> {

@@ -126,6 +126,20 @@ impl Keyring {
         Ok(bytes)
     }
 
+    /// The text of a file from `offset` on.
+    pub(crate) fn read_from(&self, path: &Path, offset: u64) -> io::Result<Vec<u8>> {
+        use std::io::{Read as _, Seek as _};
+        let mut file = File::open(path)?;
+        let cipher = self.open_cipher(&header::read(&file)?)?;
+        file.seek(io::SeekFrom::Start(offset + if cipher.is_some() { HEADER_BYTES as u64 } else { 0 }))?;
+        let mut bytes = Vec::new();
+        file.read_to_end(&mut bytes)?;
+        if let Some(cipher) = cipher {
+            cipher.apply(offset, &mut bytes)?;
+        }
+        Ok(bytes)
+    }
+
     /// The bytes of a file that come before its text.
     pub(crate) fn header_bytes(&self, path: &Path) -> io::Result<u64> {
         let has_header = self.current().is_some() && !header::slots(&header::read(&File::open(path)?)?).is_empty();

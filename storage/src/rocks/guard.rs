@@ -8,7 +8,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 
-use crate::engine::{Result, StorageError};
+use crate::engine::{DiskSpace, Result, StorageError};
 
 /// What an answer of the file system is good for at most, in bytes written.
 const CREDIT_MAX: u64 = 16 << 20;
@@ -69,6 +69,10 @@ impl SpaceGuard {
     /// Whether less than twice the reserve is free now.
     pub(super) fn is_low(&self) -> bool {
         self.free_bytes().is_ok_and(|free| free / 2 < self.min_free.load(Ordering::SeqCst))
+    }
+
+    pub(super) fn disk_space(&self) -> Option<DiskSpace> {
+        Some(DiskSpace::new(self.free_bytes().ok()?, self.min_free.load(Ordering::SeqCst)))
     }
 
     pub(super) fn refused(&self) -> u64 {

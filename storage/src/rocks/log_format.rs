@@ -11,7 +11,7 @@
 
 use std::borrow::Cow;
 
-const BLOCK_BYTES: usize = 32 << 10;
+pub(super) const BLOCK_BYTES: usize = 32 << 10;
 const HEADER_BYTES: usize = 7;
 /// Headers of recycled files also name their log. We do not recycle, but the type says how long the header is.
 const RECYCLED_HEADER_BYTES: usize = 11;
@@ -30,6 +30,11 @@ pub(super) enum Piece<'a> {
 /// Reads a log from its first byte.
 pub(super) fn pieces(file: &[u8]) -> Pieces<'_> {
     Pieces { file, at: 0, lost: false }
+}
+
+/// Reads a log from `at`, where a record has ended. `blocks` may begin at any block of the file, and places count from there.
+pub(super) fn pieces_from(blocks: &[u8], at: usize) -> Pieces<'_> {
+    Pieces { file: blocks, at: at.min(blocks.len()), lost: false }
 }
 
 pub(super) struct Pieces<'a> {

@@ -6,7 +6,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use super::log_format::{Piece, pieces};
+use super::log_format::{BLOCK_BYTES, Piece, pieces, pieces_from};
+use crate::encryption::Keyring;
 
 /// The families by RocksDB's numbers, and their files.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -62,6 +63,20 @@ pub(super) fn current(database: &Path) -> Result<u64, String> {
 /// The name of a manifest.
 pub(super) fn file_name(number: u64) -> String {
     format!("MANIFEST-{number:06}")
+}
+
+/// Where the last whole group of edits ends in the manifest at `path`. Reads only what follows `known`, an earlier answer for that file.
+pub(super) fn complete_bytes(keys: &Keyring, path: &Path, known: u64) -> std::io::Result<u64> {
+    let block_start = known - known % BLOCK_BYTES as u64;
+    let mut complete = known;
+    for piece in pieces_from(&keys.read_from(path, block_start)?, (known - block_start) as usize) {
+        let Piece::Record { end, payload, .. } = piece else { break };
+        let Some(edit) = Edit::parse(&payload) else { break };
+        if edit.follow == 0 {
+            complete = block_start + end as u64;
+        }
+    }
+    Ok(complete)
 }
 
 impl Manifest {
@@ -245,5 +260,37 @@ impl<'a> Fields<'a> {
             }
         }
         Some((number, DataFile { family: 0, level, bytes, keys }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::rocks::{RocksEngine, RocksOptions};
+    use crate::{Batch, Engine as _, Space};
+
+    #[test]
+    fn reading_only_the_tail_finds_the_same_end() {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = RocksEngine::open(dir.path(), &RocksOptions::default()).unwrap();
+        for number in 0..12 {
+            let mut batch = Batch::new();
+            for space in [Space::Data, Space::Meta] {
+                batch.put(space, vec![number; 2000], "v");
+            }
+            engine.apply(&batch).unwrap();
+            engine.flush().unwrap();
+        }
+        drop(engine);
+        let database = std::fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().path()).find(|path| path.is_dir()).unwrap();
+        let whole = std::fs::read(database.join(file_name(current(&database).unwrap()))).unwrap();
+        assert!(whole.len() > 2 * BLOCK_BYTES);
+        let (growing, mut known) = (dir.path().join("growing"), 0);
+        for length in (0..whole.len()).step_by(997).chain([whole.len()]) {
+            std::fs::write(&growing, &whole[..length]).unwrap();
+            known = complete_bytes(&Keyring::default(), &growing, known).unwrap();
+            assert_eq!(known, Manifest::read(&whole[..length]).good_until as u64, "{length}");
+        }
+        assert_eq!(known, whole.len() as u64);
     }
 }

@@ -592,6 +592,10 @@ impl Engine for RocksEngine {
         self.guard.admit(bytes + METADATA_MARGIN_BYTES, kind)
     }
 
+    fn disk_space(&self) -> Option<crate::engine::DiskSpace> {
+        self.guard.disk_space()
+    }
+
     fn is_backlogged(&self) -> bool {
         let reaches = |name: &str, limit: u64| Space::ALL.into_iter().any(|space| self.property_sum(&[space], name) >= limit);
         reaches("rocksdb.num-immutable-mem-table", BACKLOG_MEMTABLES) || reaches("rocksdb.num-files-at-level0", BACKLOG_LEVEL0_FILES)

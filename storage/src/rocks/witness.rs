@@ -20,7 +20,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 
-use super::manifest::{self, Manifest};
+use super::manifest;
 use crate::encryption::Keyring;
 
 /// Its name in the store's directory.
@@ -145,7 +145,8 @@ impl Witness {
             return Ok(());
         }
         // Only whole groups of edits: the last may be on its way.
-        let manifest_bytes = Manifest::read(&self.keys.read(&path)?).good_until as u64;
+        let known = if last.sight.manifest == manifest { last.sight.manifest_bytes } else { 0 };
+        let manifest_bytes = manifest::complete_bytes(&self.keys, &path, known)?;
         // RocksDB syncs both itself; but this look may have come in between.
         File::open(&path)?.sync_data()?;
         File::open(&self.database)?.sync_all()?;

@@ -56,6 +56,10 @@ impl Engine for ArchivingDisk {
         self.disk.admit_proposal(bytes)
     }
 
+    fn disk_space(&self) -> Option<meridian_storage::engine::DiskSpace> {
+        self.disk.disk_space()
+    }
+
     fn append(&self, batch: &Batch) -> Result<()> {
         self.disk.append(batch)
     }
