@@ -16,6 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use futures::StreamExt as _;
 use meridian_clock::{Entropy, TaskGroup};
 use meridian_storage::key::META_PREFIX;
 use meridian_storage::{Key, Span};
@@ -28,6 +29,13 @@ use crate::api::{RangeDescriptor, RangeId, SystemError, SystemKv};
 /// First and longest pause between two attempts to publish.
 const RETRY_MIN: Duration = Duration::from_millis(20);
 const RETRY_MAX: Duration = Duration::from_secs(2);
+
+/// Descriptors that are published together.
+const BATCH_MAX: usize = 256;
+/// From this many on, one scan finds out which of them are news. After a failover hardly any is.
+const SCANNED_FROM: usize = 16;
+/// Descriptors that are written at the same time.
+const WRITES_AT_ONCE: usize = 8;
 
 /// Where the address of the range that ends at `end` is kept.
 pub fn address_key(end: &[u8]) -> Key {
@@ -66,6 +74,8 @@ pub fn decode_descriptor(bytes: &[u8]) -> Result<RangeDescriptor, SystemError> {
 #[derive(Debug, Default)]
 pub struct AddressPublisher {
     queue: Mutex<BTreeMap<RangeId, Arc<RangeDescriptor>>>,
+    /// Taken from the queue, and not published yet.
+    taken: std::sync::atomic::AtomicUsize,
     wake: Notify,
 }
 
@@ -83,7 +93,7 @@ impl AddressPublisher {
 
     /// How many descriptors wait.
     pub fn backlog(&self) -> usize {
-        self.queue.lock().len()
+        self.queue.lock().len() + self.taken.load(std::sync::atomic::Ordering::Relaxed)
     }
 
     /// Starts publishing through `kv`.
@@ -93,23 +103,65 @@ impl AddressPublisher {
         tasks.spawn(async move {
             let mut pause = RETRY_MIN;
             loop {
-                let next = this.queue.lock().pop_first();
-                let Some((_, descriptor)) = next else {
+                if this.backlog() == 0 {
                     this.wake.notified().await;
-                    continue;
-                };
-                match publish_one(&*kv, &descriptor).await {
-                    Ok(()) => pause = RETRY_MIN,
-                    Err(error) => {
-                        tracing::debug!(range = %descriptor.id, %error, "address not published yet");
-                        this.publish(descriptor);
-                        tokio::time::sleep(pause.mul_f64(rng.random_range(0.5..1.0))).await;
-                        pause = (pause * 2).min(RETRY_MAX);
-                    }
+                } else if this.publish_queued(&*kv).await {
+                    pause = RETRY_MIN;
+                } else {
+                    tokio::time::sleep(pause.mul_f64(rng.random_range(0.5..1.0))).await;
+                    pause = (pause * 2).min(RETRY_MAX);
                 }
             }
         });
     }
+
+    /// Publishes all that is queued now. After a failure it queues the rest again, and returns `false`.
+    async fn publish_queued(&self, kv: &dyn SystemKv) -> bool {
+        let note_left = |left: usize| self.taken.store(left, std::sync::atomic::Ordering::Relaxed);
+        let mut left: Vec<Arc<RangeDescriptor>> = std::mem::take(&mut *self.queue.lock()).into_values().collect();
+        left.sort_by(|a, b| b.span.start.cmp(&a.span.start));
+        let mut failed = Vec::new();
+        while !left.is_empty() && failed.is_empty() {
+            note_left(left.len());
+            failed = publish_batch(kv, left.split_off(left.len().saturating_sub(BATCH_MAX))).await;
+        }
+        let is_done = failed.is_empty();
+        failed.into_iter().chain(left).for_each(|descriptor| self.publish(descriptor));
+        note_left(0);
+        is_done
+    }
+}
+
+/// Returns the descriptors that were not published. The first failure ends the batch.
+async fn publish_batch(kv: &dyn SystemKv, mut batch: Vec<Arc<RangeDescriptor>>) -> Vec<Arc<RangeDescriptor>> {
+    if batch.len() >= SCANNED_FROM && remove_published(kv, &mut batch).await.is_err() {
+        return batch;
+    }
+    let writes: Vec<_> = batch.iter().map(|descriptor| publish_one(kv, descriptor)).collect();
+    let mut outcomes = futures::stream::iter(writes).buffered(WRITES_AT_ONCE);
+    let mut published = 0;
+    while let Some(outcome) = outcomes.next().await {
+        if let Err(error) = outcome {
+            tracing::debug!(range = %batch[published].id, %error, "address not published yet");
+            break;
+        }
+        published += 1;
+    }
+    batch[published..].to_vec()
+}
+
+/// Removes the descriptors for which [`publish_one`] would write nothing.
+async fn remove_published(kv: &dyn SystemKv, batch: &mut Vec<Arc<RangeDescriptor>>) -> Result<(), SystemError> {
+    let (first, last) = (batch.iter().map(|d| &d.span.start).min(), batch.iter().map(|d| &d.span.end).max());
+    let Some((first, last)) = first.zip(last) else { return Ok(()) };
+    let stored = kv.scan(Span::new(lookup_span(first).start, lookup_span(last).start)).await?;
+    batch.retain(|descriptor| {
+        let start = lookup_span(&descriptor.span.start).start;
+        let next = stored.get(stored.partition_point(|(key, _)| *key < start));
+        let is_current = |value: &[u8]| decode_descriptor(value).is_ok_and(|found| found.generation >= descriptor.generation);
+        !next.is_some_and(|(key, value)| *key == address_key(&descriptor.span.end) && is_current(value))
+    });
+    Ok(())
 }
 
 /// Writes one descriptor unless a newer one is there, and removes older entries inside its span.
@@ -198,6 +250,17 @@ mod tests {
             assert_eq!(lookup(&kv, "y").await, None);
             assert_eq!(kv.scan(Span::prefix(vec![META_PREFIX])).await.unwrap().len(), 2);
         }
+    }
+
+    #[tokio::test]
+    async fn one_scan_finds_the_descriptors_that_are_news() {
+        let kv = Map::default();
+        for descriptor in [range(1, "b", "d", 2), range(2, "d", "f", 2), range(3, "f", "h", 2), range(4, "h", "k", 2)] {
+            publish_one(&kv, &descriptor).await.unwrap();
+        }
+        let mut batch = [range(1, "b", "d", 2), range(2, "d", "f", 3), range(3, "f", "k", 3), range(5, "k", "m", 1)].map(Arc::new).to_vec();
+        remove_published(&kv, &mut batch).await.unwrap();
+        assert_eq!(batch.iter().map(|descriptor| descriptor.id.0).collect::<Vec<_>>(), [2, 3, 5]);
     }
 
     #[tokio::test]

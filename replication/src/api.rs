@@ -14,6 +14,7 @@ use tokio::sync::Notify;
 use crate::load_pattern::{LoadPattern, Touched};
 pub use crate::locality::Locality;
 use crate::span_config::Wishes;
+pub use crate::store_usage::StoreUsage;
 
 macro_rules! id {
     ($(#[$doc:meta])* $name:ident, $inner:ty, $prefix:literal) => {
@@ -205,6 +206,8 @@ pub trait RangeReplica: Send + Sync + fmt::Debug {
     fn leader(&self) -> Option<NodeId> {
         None
     }
+    /// A request waits for this range to have a valid lease: its election, or the renewal of its lease, goes before those of other ranges. Does not block.
+    fn request_leader(&self) {}
     /// Everything at or below this can be read here, leaseholder or not.
     fn closed_timestamp(&self) -> Timestamp;
     /// Something is about to be evaluated here: from now on the closed timestamp moves with commands only. Answers up to where it was published while the
@@ -304,6 +307,14 @@ pub trait RangeAdmin: Send + Sync + fmt::Debug {
     fn leaseholder_ranges(&self) -> Vec<Arc<RangeDescriptor>>;
     /// How many replicas this node holds, of whatever role.
     fn replica_count(&self) -> u64;
+    /// What this node's store holds, and how much more its disk takes; `None` if that is not known.
+    fn usage(&self) -> Option<StoreUsage> {
+        None
+    }
+    /// About how many bytes the local replica of `range` takes on the disk. Cheap.
+    fn range_bytes(&self, _range: RangeId) -> u64 {
+        0
+    }
     /// The requests since the last call ([`RangeReplica::asked_by`]), by range and gateway, for ranges that had any. Gateways too many to be told apart
     /// are node 0.
     fn take_requests(&self) -> Vec<(RangeId, Vec<(NodeId, u64)>)>;

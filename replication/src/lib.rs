@@ -4,6 +4,7 @@
 //!   locality       the region and zone of a node
 //!   span_config    where tables want their replicas, leases and range borders
 //!   load_pattern   the key that halves the load of a range
+//!   store_usage    the bytes and free space of a store
 //!   api            what the layers above see: ids, descriptors, leases, commands, the traits both ways
 //!   transport      the transport seam: ordered messages and calls between nodes, real (tonic) and simulated
 //!   store          one node's replicas: workers that own their RawNodes outright, log writer, apply
@@ -35,6 +36,7 @@ pub(crate) mod reach;
 pub mod registry;
 pub mod span_config;
 pub mod store;
+mod store_usage;
 pub mod transport;
 
 pub use liveness::LivenessConfig;

@@ -70,9 +70,9 @@ use tokio::time::Instant;
 
 use crate::api::NodeId;
 use crate::closed::{Basis, Closed, Delta};
-use crate::reach::Reach;
+use crate::reach::{FalseAlarms, Reach};
 
-/// Epochs of one peer that may still matter: two would do, as a promise lasts a few intervals.
+/// Epochs in which the promises of one peer count. Forgetting one can only shorten a lease.
 const EPOCHS_KEPT: usize = 4;
 
 /// How long a silent peer counts as lost. Beyond that the transport's own means find out: a peer may also be silent because it has no range
@@ -155,7 +155,7 @@ struct Given {
     /// 0: none at present; the next promise begins a new epoch.
     epoch: u64,
     until: Timestamp,
-    /// Earlier epochs and their last ends.
+    /// Earlier epochs and their last ends, until those have passed.
     frozen: SmallVec<[(u64, Timestamp); EPOCHS_KEPT]>,
     rng: Rng,
 }
@@ -173,6 +173,7 @@ struct Seen {
     width: Duration,
     /// How far it has got with our closed timestamps, by its last word: our incarnation, stream, sequence.
     closed_upto: (u64, u64, u64),
+    false_alarms: FalseAlarms,
 }
 
 impl Peer {
@@ -237,6 +238,7 @@ impl Peer {
         let until = now.earliest.plus(duration.checked_sub(age)?);
         if given.epoch == 0 || now.earliest > given.until {
             given.freeze();
+            given.frozen.retain(|(_, until)| now.earliest <= *until);
             given.epoch = given.rng.random::<u64>() | 1;
             given.until = Timestamp::ZERO;
         }
@@ -249,15 +251,6 @@ impl Given {
     fn freeze(&mut self) {
         if self.epoch == 0 {
             return;
-        }
-        // Forgetting a promise that still stands would free its replicas too early; the oldest of four has long passed,
-        // since `Peers::message` begins at most one epoch per interval.
-        if self.frozen.len() == EPOCHS_KEPT {
-            let held = self.frozen[0].1;
-            self.frozen.remove(0);
-            if let Some(next) = self.frozen.first_mut() {
-                next.1 = next.1.max(held);
-            }
         }
         self.frozen.push((self.epoch, self.until));
         self.epoch = 0;
@@ -323,6 +316,7 @@ impl Peers {
                     refuses_us: false,
                     width: Duration::ZERO,
                     closed_upto: (0, 0, 0),
+                    false_alarms: FalseAlarms::default(),
                 }),
             })
         };
@@ -339,16 +333,17 @@ impl Peers {
     /// What to tell `node` now.
     pub(crate) fn message(&self, node: NodeId, at: Instant, closed: &Closed, refuses_you: bool) -> LivenessMessage {
         let peer = self.peer(node);
-        let (age, to_incarnation, theirs, (ours, stream, upto)) = {
+        let (age, to_incarnation, theirs, margin, (ours, stream, upto)) = {
             let seen = peer.seen.lock();
-            (seen.heard.map(|heard| at.saturating_duration_since(heard)), seen.incarnation, seen.width, seen.closed_upto)
+            let age = seen.heard.map(|heard| at.saturating_duration_since(heard));
+            (age, seen.incarnation, seen.width, seen.false_alarms.margin(at), seen.closed_upto)
         };
         let position = if ours == self.incarnation { (stream, upto) } else { (0, 0) };
         let delta = (to_incarnation != 0).then(|| closed.feed.delta(node, to_incarnation, position)).flatten();
         let age = age.filter(|age| *age <= self.config.suspect);
         let now = self.clock.now();
         let width = now.latest.since(now.earliest);
-        let promise = age.and_then(|age| peer.renew(now, self.reach.of(width + theirs, at), age));
+        let promise = age.and_then(|age| peer.renew(now, self.reach.of(width + theirs, margin, at), age));
         let duration_micros = u64::try_from(self.config.duration.as_micros()).unwrap_or(u64::MAX);
         LivenessMessage {
             incarnation: self.incarnation,
@@ -401,6 +396,9 @@ impl Peers {
                 // which leads nothing yet: our replicas would stay bound to a leader that is no more.
                 peer.received.write().clear();
                 peer.given.lock().freeze();
+                seen.false_alarms = FalseAlarms::default();
+            } else if let Some(heard) = seen.heard {
+                seen.false_alarms.note(at.saturating_duration_since(heard), self.config.duration, at);
             }
             if !seen.live || restarted {
                 events.push(PeerEvent::Up { restarted });
@@ -458,4 +456,27 @@ pub(crate) fn quorum_end(mut promised: SmallVec<[Timestamp; 8]>) -> Timestamp {
     }
     promised.sort_unstable_by(|a, b| b.cmp(a));
     promised[promised.len() / 2]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::transport::simulated::SimulatedTime;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_long_promise_binds_through_many_withdrawals() {
+        let clock = Clock::new(SimulatedTime::start().clock(Duration::ZERO)).unwrap();
+        let peer = Peers::new(clock.clone(), LivenessConfig::default(), Duration::ZERO, &Entropy::seeded(1)).peer(NodeId(2));
+        let mut promises = Vec::new();
+        for _ in 0..3 * EPOCHS_KEPT {
+            let (epoch, until) = peer.renew(clock.now(), Duration::from_secs(2), Duration::ZERO).unwrap();
+            peer.withdraw(epoch);
+            promises.push((epoch, until));
+            tokio::time::advance(Duration::from_millis(60)).await;
+        }
+        assert!(promises.iter().all(|(epoch, until)| peer.binds(*epoch, clock.now()) == Some(*until)));
+        tokio::time::advance(Duration::from_secs(2)).await;
+        peer.renew(clock.now(), Duration::from_secs(2), Duration::ZERO);
+        assert!(peer.given.lock().frozen.is_empty());
+    }
 }

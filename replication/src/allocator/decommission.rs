@@ -12,9 +12,8 @@ pub fn can_spare(nodes: &[Candidate], leaving: &[NodeId], policy: &Policy, wishe
     // Those that leave count as sound before: what they held is to be as safe afterwards, even if they are dead.
     let before: Vec<Candidate> = nodes.iter().filter(|node| leaving.contains(&node.id) || sound(node)).map(fresh).collect();
     let after: Vec<Candidate> = before.iter().filter(|node| !leaving.contains(&node.id)).cloned().collect();
-    let default = SpanConfig::default();
     let mut looked: Vec<&SpanConfig> = Vec::new();
-    for wish in std::iter::once(&default).chain(wishes.all().map(|(_, wish)| wish)) {
+    for wish in std::iter::once(wishes.default_zone()).chain(wishes.all().map(|(_, wish)| wish)) {
         if looked.iter().any(|other| other.wants_as(wish)) {
             continue;
         }

@@ -5,16 +5,20 @@
 //! **Diversity.** Two replicas are worth more the earlier their localities differ: regions before zones before the tiers after them. The worth of a set
 //! is the sum over its pairs. The weights are so far apart that no number of different zones outweighs one different region.
 //!
+//! **Balance** counts replicas, bytes, free space and the replicas of each table (`balance`).
+//!
 //! **No thrashing.** Surplus is removed only above the replication factor, never because nodes became fewer. A move for balance needs a difference that
 //! the move itself cannot turn round ([`Policy::slack`]), and nothing is balanced while a node of the range is silent. A lease that follows its load asks
 //! only that its new holder is live. [`demand`] says why that ends too, and when a replica goes ahead of the lease.
 
+pub(crate) mod balance;
 mod decommission;
 pub mod demand;
 pub(crate) mod fit;
 
 use std::cmp::Reverse;
 
+use self::balance::{Footprint, Imbalance, Stores};
 pub use self::decommission::can_spare;
 use self::demand::{Afar, Demand};
 use self::fit::{Misfit, Wanted};
@@ -31,6 +35,11 @@ const TIER_WEIGHT: u64 = 256;
 /// thousand requests move nothing.
 const REQUESTS_A_LEASE: u64 = 1_000;
 const REQUESTS_A_REPLICA: u64 = 5_000;
+
+/// System ranges have at least this many voters, if there are nodes for them.
+const SYSTEM_VOTERS_MIN: usize = 5;
+/// The [`Decision::gap`] of a replica on a nearly full node.
+const GAP_OF_FULL_NODE: u64 = 1 << 32;
 
 /// Where a node stands that nobody knows.
 static NOWHERE: Locality = Locality(Vec::new());
@@ -84,6 +93,18 @@ pub enum Action {
     },
 }
 
+impl Action {
+    /// The node that gets a replica, and the one that loses one.
+    pub(crate) fn changed_nodes(self) -> (Option<NodeId>, Option<NodeId>) {
+        match self {
+            Action::Add(node) | Action::AddNonVoter(node) => (Some(node), None),
+            Action::Remove(node) => (None, Some(node)),
+            Action::Replace { add, remove, .. } => (Some(add), Some(remove)),
+            Action::Nothing | Action::Finish | Action::TransferLease { .. } => (None, None),
+        }
+    }
+}
+
 /// Why a replica or lease moves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Why {
@@ -108,11 +129,36 @@ struct View<'a> {
     policy: &'a Policy,
     wanted: Wanted<'a>,
     nodes: &'a [Candidate],
+    stores: &'a Stores,
+    footprint: Footprint,
     us: NodeId,
     demand: Option<&'a Demand>,
     voters: Vec<NodeId>,
     /// Replicas that do not vote.
     silent: Vec<NodeId>,
+}
+
+/// The cluster, seen by the node `us`.
+#[derive(Clone, Copy)]
+pub(crate) struct ClusterView<'a> {
+    pub nodes: &'a [Candidate],
+    pub stores: &'a Stores,
+    pub policy: &'a Policy,
+    pub us: NodeId,
+}
+
+/// The next step for a range, with what the queue needs to ration it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Decision {
+    pub action: Action,
+    /// For a replica that moves for balance: how many such replicas its node has more than the other.
+    pub gap: u64,
+}
+
+impl From<Action> for Decision {
+    fn from(action: Action) -> Self {
+        Decision { action, gap: 0 }
+    }
 }
 
 /// The next step for `range`, whose lease `us` holds. `nodes` by id. `wish`: what a table wants of it. `demand`: what the range is asked for; as long as that is not known, the
@@ -125,30 +171,48 @@ pub fn next_action(
     us: NodeId,
     demand: Option<&Demand>,
 ) -> Action {
+    decide(range, Footprint::default(), wish, demand, ClusterView { nodes, stores: &Stores::default(), policy, us }).action
+}
+
+/// [`next_action`], with the sizes of the range and of the stores.
+pub(crate) fn decide(
+    range: &RangeDescriptor,
+    footprint: Footprint,
+    wish: &SpanConfig,
+    demand: Option<&Demand>,
+    cluster: ClusterView<'_>,
+) -> Decision {
+    let ClusterView { nodes, stores, policy, us } = cluster;
     if range.replicas.iter().any(|replica| !replica.role.stands()) {
-        return Action::Finish;
+        return Action::Finish.into();
     }
     let of =
         |role: ReplicaRole| range.replicas.iter().filter(|replica| replica.role == role).map(|replica| replica.node).collect::<Vec<_>>();
     let (voters, silent) = (of(ReplicaRole::Voter), of(ReplicaRole::NonVoter));
-    let view = View { policy, wanted: Wanted::new(policy, wish), nodes, us, demand, voters, silent };
+    let view = View { policy, wanted: Wanted::new(policy, wish), nodes, stores, footprint, us, demand, voters, silent };
     let live = view.voters.iter().filter(|node| view.health(**node) == Health::Live).count();
     if live * 2 <= view.voters.len() {
         // Without a quorum no change can be made, whatever is wrong.
-        return Action::Nothing;
+        return Action::Nothing.into();
     }
     let urgent = view.hand_over().or_else(|| view.add()).or_else(|| view.replace_dead());
     let urgent = urgent.or_else(|| view.vacate()).or_else(|| view.remove_surplus());
     if let Some(action) = urgent {
-        return action;
+        return action.into();
     }
     let swap = view.improve();
-    if let Some(Swap { action, for_balance: false }) = swap {
-        return action;
+    if let Some(needed) = swap.filter(|swap| swap.gap == 0) {
+        return needed;
     }
-    let better = view.prefer().or_else(|| view.tend_silent()).or(swap.map(|swap| swap.action));
-    let better = better.or_else(|| view.follow_load()).or_else(|| view.bring_near());
-    better.or_else(|| view.balance_lease()).unwrap_or(Action::Nothing)
+    let better = view.prefer().or_else(|| view.tend_silent()).map(Decision::from).or(swap);
+    let for_load = || view.follow_load().or_else(|| view.bring_near()).or_else(|| view.balance_lease());
+    better.unwrap_or_else(|| for_load().unwrap_or(Action::Nothing).into())
+}
+
+/// The voters of system ranges: as many as any table wants (`most_voters`) and at least five, as far as the nodes allow that are there to stay.
+pub(crate) fn system_voters(nodes: &[Candidate], policy: &Policy, most_voters: usize) -> usize {
+    let staying = nodes.iter().filter(|node| node.health != Health::Dead && node.duty != Duty::Leaving).count();
+    attainable(most_voters.max(SYSTEM_VOTERS_MIN), staying).max(policy.replication_factor)
 }
 
 /// How many voters a range can have on so many nodes: as many as wanted, else the next lower odd number (an even one survives no more).
@@ -160,7 +224,8 @@ pub fn attainable(wanted: usize, nodes: usize) -> usize {
 /// What a range would have if it were placed anew: its voters, its other replicas, and what stands against them.
 fn ideal(nodes: &[Candidate], policy: &Policy, wish: &SpanConfig) -> (usize, usize, Misfit) {
     let wanted = Wanted::new(policy, wish);
-    let mut view = View { policy, wanted, nodes, us: NodeId(0), demand: None, voters: Vec::new(), silent: Vec::new() };
+    let (stores, footprint) = (&Stores::default(), Footprint::default());
+    let mut view = View { policy, wanted, nodes, stores, footprint, us: NodeId(0), demand: None, voters: Vec::new(), silent: Vec::new() };
     let possible = nodes.iter().filter(|candidate| view.takes_replicas(candidate)).count();
     while view.voters.len() < attainable(wanted.voters(), possible)
         && let Some(node) = view.best_addition(&view.voters)
@@ -185,13 +250,6 @@ pub(crate) fn burden(node: &Candidate) -> u64 {
     node.load.leases + node.requests / REQUESTS_A_LEASE
 }
 
-/// One replica for another, as a step.
-struct Swap {
-    action: Action,
-    /// The range gains nothing by it, the nodes do.
-    for_balance: bool,
-}
-
 impl View<'_> {
     fn status(&self, node: NodeId) -> Option<&Candidate> {
         self.nodes.iter().find(|candidate| candidate.id == node)
@@ -213,13 +271,21 @@ impl View<'_> {
         self.status(node).map_or(0, fullness)
     }
 
+    /// How unattractive a node is for a replica of this range: a lack of room first, then what it holds.
+    fn crowding(&self, node: NodeId) -> (bool, u64, NodeId) {
+        let weight = self.fullness(node) as f64 + self.stores.weight(node, self.footprint);
+        (!self.stores.has_spare_room(node, self.footprint), (weight * 16.0) as u64, node)
+    }
+
     fn burden(&self, node: NodeId) -> u64 {
         self.status(node).map_or(0, burden)
     }
 
     /// Whether a replica may come to a node.
     fn takes_replicas(&self, candidate: &Candidate) -> bool {
-        candidate.health == Health::Live && candidate.duty == Duty::Serving && self.wanted.allows(&candidate.locality)
+        let has_room =
+            self.stores.fits(candidate.id, self.footprint) || self.voters.iter().chain(&self.silent).any(|node| *node == candidate.id);
+        candidate.health == Health::Live && candidate.duty == Duty::Serving && self.wanted.allows(&candidate.locality) && has_room
     }
 
     /// Whether the lease may be at a voter: of those that can lead, the ones that stand where it is wanted.
@@ -230,6 +296,13 @@ impl View<'_> {
         let allowed = |node: &NodeId| self.wanted.allows(self.place(*node));
         if able.iter().any(allowed) {
             able.retain(allowed);
+        }
+        // A lease leaves a full node, and does not go to a nearly full one.
+        if able.iter().any(|node| !self.stores.is_nearly_full(*node)) {
+            able.retain(|node| *node == self.us || !self.stores.is_nearly_full(*node));
+        }
+        if able.iter().any(|node| !self.stores.is_full(*node)) {
+            able.retain(|node| !self.stores.is_full(*node));
         }
         let places: Vec<&Locality> = able.iter().map(|node| self.place(*node)).collect();
         let wanted = self.wanted.lease_places(&places);
@@ -272,7 +345,7 @@ impl View<'_> {
         let free = self.nodes.iter().filter(|c| self.takes_replicas(c) && admits(c.id)).map(|c| c.id);
         free.max_by_key(|node| {
             let (fit, worth) = (Reverse(self.misfit_with(others, *node)), self.worth(*node, others));
-            (fit, worth, self.silent.contains(node), Reverse((self.fullness(*node), *node)))
+            (fit, worth, self.silent.contains(node), Reverse(self.crowding(*node)))
         })
     }
 
@@ -282,7 +355,7 @@ impl View<'_> {
         let free = self.nodes.iter().filter(|c| self.takes_replicas(c) && !all.contains(&c.id)).map(|c| c.id);
         free.max_by_key(|node| {
             let fit = Reverse(self.misfit(&self.voters, &[&self.silent[..], &[*node]].concat()));
-            (fit, self.worth(*node, &all), Reverse((self.fullness(*node), *node)))
+            (fit, self.worth(*node, &all), Reverse(self.crowding(*node)))
         })
     }
 
@@ -355,7 +428,7 @@ impl View<'_> {
         let dispensable = self.voters.iter().copied().filter(|node| *node != self.us);
         let least = dispensable.min_by_key(|node| {
             let ill = self.health(*node) != Health::Live;
-            (!ill, fit(*node), self.worth(*node, &self.voters), Reverse((self.fullness(*node), *node)))
+            (!ill, fit(*node), self.worth(*node, &self.voters), Reverse(self.crowding(*node)))
         })?;
         // The leaseholder's own goes if a table wants it less than all others, and then its lease goes first.
         if fit(self.us) < fit(least) && self.all_live() {
@@ -370,7 +443,7 @@ impl View<'_> {
     }
 
     /// Wishes, spread and balance: the best swap of voters, if it is worth one.
-    fn improve(&self) -> Option<Swap> {
+    fn improve(&self) -> Option<Decision> {
         if !self.all_live() || self.voters.len() < attainable(self.wanted.voters(), self.nodes.len()) {
             return None;
         }
@@ -395,24 +468,34 @@ impl View<'_> {
                 }
             }
         }
-        let ((remove, add), (Reverse(fit), gain, _)) = (chosen?, best);
+        let ((remove, add), (Reverse(fit), gain, relief)) = (chosen?, best);
         let why = if fit < now { Why::Wish } else { Why::Spread };
         let for_balance = fit == now && gain == 0;
+        let gap = if for_balance { relief } else { 0 };
         if remove == self.us {
             let why = if for_balance { Why::StepAside } else { why };
             let heir = self.emptiest(&self.heirs(&without(&self.voters, remove))).map(|to| Action::TransferLease { to, why });
             // With nobody else to lead, the new one comes first and is one too many for a moment.
             let action = heir.or_else(|| (fit < now).then_some(Action::Add(add)))?;
-            return Some(Swap { action, for_balance });
+            return Some(Decision { action, gap });
         }
-        Some(Swap { action: Action::Replace { add, remove, why: if for_balance { Why::Balance } else { why } }, for_balance })
+        Some(Decision { action: Action::Replace { add, remove, why: if for_balance { Why::Balance } else { why } }, gap })
     }
 
-    /// What a move for balance is worth: 0 if it is not.
+    /// The [`Decision::gap`] of a move for balance: 0 if it is not worth it.
     fn relief(&self, remove: NodeId, add: NodeId) -> u64 {
+        if !self.stores.has_spare_room(add, self.footprint) {
+            return 0;
+        }
+        if self.stores.is_nearly_full(remove) {
+            // This overrides the load, which cannot bring a replica or a lease back to such a node.
+            return GAP_OF_FULL_NODE;
+        }
         let (full, empty) = (self.fullness(remove), self.fullness(add));
-        let may_go = if remove == self.us { !self.is_held() } else { !self.afar(remove).nearly_below(self.afar(self.us)) };
-        if may_go && self.much_more(full, empty) { full - empty } else { 0 }
+        let counted = Imbalance { difference: full as f64 - empty as f64, threshold: self.slack(empty) as f64, step: 1.0 };
+        let Imbalance { difference, threshold, step } = self.stores.imbalance((remove, add), self.footprint, counted);
+        let may_go = || if remove == self.us { !self.is_held() } else { !self.afar(remove).nearly_below(self.afar(self.us)) };
+        if difference >= threshold && may_go() { (difference / step).ceil() as u64 } else { 0 }
     }
 
     /// What would come from elsewhere if the lease were at `node`.
@@ -461,7 +544,7 @@ impl View<'_> {
         let all = [&self.voters[..], &self.silent].concat();
         let least = self.silent.iter().copied().min_by_key(|node| {
             let fit = self.misfit(&self.voters, &without(&self.silent, *node));
-            (sound(*node), fit, self.worth(*node, &all), Reverse((self.fullness(*node), *node)))
+            (sound(*node), fit, self.worth(*node, &all), Reverse(self.crowding(*node)))
         });
         if let Some(node) = least.filter(|node| self.silent.len() > wanted || banned(*node)) {
             return Some(Action::Remove(node));
@@ -470,7 +553,9 @@ impl View<'_> {
         let now = self.misfit(&self.voters, &self.silent);
         let better = |add: NodeId| {
             let swapped = |old: &NodeId| self.misfit(&self.voters, &[&without(&self.silent, *old)[..], &[add]].concat());
-            self.silent.iter().any(|old| swapped(old) < now)
+            let relieves = |old: &NodeId| self.stores.is_nearly_full(*old) && self.stores.has_spare_room(add, self.footprint);
+            let is_as_diverse = |old: &NodeId| self.worth(add, &without(&all, *old)) >= self.worth(*old, &all);
+            self.silent.iter().any(|old| swapped(old) < now || relieves(old) && swapped(old) == now && is_as_diverse(old))
         };
         free.filter(|node| better(*node)).map(Action::AddNonVoter)
     }
@@ -490,7 +575,10 @@ impl View<'_> {
         }
         let free = self.nodes.iter().filter(|c| self.takes_replicas(c) && !self.voters.contains(&c.id)).map(|c| c.id);
         let near = |node: &NodeId| self.voters.iter().all(|voter| self.afar(*node).worth_a_copy(self.afar(*voter)));
-        let add = free.filter(near).min_by_key(|node| (self.afar(*node), *node))?;
+        let add = free
+            .filter(|node| self.stores.has_spare_room(*node, self.footprint))
+            .filter(near)
+            .min_by_key(|node| (self.afar(*node), *node))?;
         let now = self.misfit(&self.voters, &self.silent);
         let replaceable = self.voters.iter().copied().filter(|node| {
             let others = without(&self.voters, *node);
@@ -500,7 +588,7 @@ impl View<'_> {
         if !self.heirs(&[&self.voters[..], &[add]].concat()).contains(&add) {
             return None;
         }
-        let remove = replaceable.max_by_key(|node| (self.fullness(*node), Reverse(*node)))?;
+        let remove = replaceable.max_by_key(|node| (self.crowding(*node).0, self.crowding(*node).1, Reverse(*node)))?;
         Some(Action::Replace { add, remove, why: Why::Load })
     }
 
@@ -512,7 +600,7 @@ impl View<'_> {
         let own = 1 + self.demand?.per_second() / REQUESTS_A_LEASE;
         let to = self.emptiest(&self.heirs(&self.voters))?;
         let (here, there) = (self.burden(self.us), self.burden(to));
-        let worth_it = to != self.us && self.much_more(here, there) && here - there >= 2 * own - 1;
+        let worth_it = to != self.us && here >= there + self.slack(there) && here - there >= 2 * own - 1;
         worth_it.then_some(Action::TransferLease { to, why: Why::Balance })
     }
 
@@ -522,8 +610,9 @@ impl View<'_> {
         nodes.iter().copied().filter(near).min_by_key(|node| (self.burden(*node), *node))
     }
 
-    fn much_more(&self, more: u64, less: u64) -> bool {
-        more >= less + self.policy.slack.max(2).max(less / 20)
+    /// How many replicas or leases a node must have beyond `less` to give one away.
+    fn slack(&self, less: u64) -> u64 {
+        self.policy.slack.max(2).max(less / 20)
     }
 }
 

@@ -14,18 +14,23 @@
 //!   6. spread   swap a voter for one that stands where it is wanted, or on a node that makes the range survive more (region, then zone, then node)
 //!   7. prefer   move the lease to where it is wanted
 //!   8. silent   replicas that do not vote: as many as wanted, where they are wanted
-//!   9. balance  swap a voter from a full node to an emptier one of the same worth
+//!   9. balance  swap a voter from a node with more replicas or bytes, or with less room, to another of the same worth
 //!  10. follow   move the lease to the voter from whose node (or at least region) clearly most requests come
 //!  11. lease    move it to a voter whose node has clearly less to do, unless the load would fetch it back
 //! ```
 //! Before that, a range is split where the tables above want different things on both sides ([`Wishes`]), and one that is asked for much more than its share is split where
 //! that halves its load ([`crate::load_pattern`]). When nothing is to be done, ranges that are small and quiet become one, save at [`crate::span_config::borders`] that a user asked for.
 
+mod budget;
+mod forecast;
 mod queue;
+mod status;
+mod steps;
 #[cfg(test)]
 mod tests;
 
-pub use queue::{PlacementStatus, QueueOptions, ReplicateQueue};
+pub use queue::{QueueOptions, ReplicateQueue};
+pub use status::PlacementStatus;
 
 pub use crate::allocator::{Action, Candidate, Policy, can_spare};
 pub use crate::load_pattern::{LoadPattern, SPLIT_REQUESTS, classify_load};

@@ -1,10 +1,8 @@
 //! Carries the allocator's answers out, for the ranges whose lease this node holds.
 //!
 //! A pass looks at every such range, every `interval` and whenever the registry has news. Decisions of one pass see each other's
-//! effects on the nodes' loads, so that a hundred ranges in need do not all choose the emptiest node. A few steps run at once, each range
-//! only one; a step that fails makes its range wait, longer each time. Moves for balance are rationed ([`ReplicateQueue::balance_budget`]): the
-//! loads of other nodes are half a second old, and everybody moving at once would overshoot for ever. Leases that follow their load are not: where they go depends on
-//! nobody else. Replicas that do are, to a few at once, and so are those that go where a table wants them.
+//! effects on the nodes' loads (`forecast`), so that a hundred ranges in need do not all choose the emptiest node. A few steps run at once, each range
+//! only one (`steps`); a step that fails makes its range wait, longer each time. Moves that are not urgent are rationed (`budget`).
 //!
 //! The queue also reads what tables want of their ranges, every few seconds and whenever it is told to, and tells the store.
 //!
@@ -17,32 +15,41 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::hash::{Hash as _, Hasher as _};
 use std::sync::Arc;
 use std::sync::Weak;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::StreamExt;
+use meridian_clock::controls::Mechanism;
 use meridian_clock::{Entropy, Rng, TaskGroup};
 use meridian_storage::key::TABLE_PREFIX;
-use meridian_storage::{Key, Span, Version};
+use meridian_storage::{Span, Version};
 use parking_lot::Mutex;
 use rand::Rng as _;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::budget::{Budget, Priority};
+use super::forecast::Forecast;
+use super::status::PlacementStatus;
+use super::steps::{Planned, Running, Step};
+use crate::allocator::balance::{Footprint, Stores};
 use crate::allocator::demand::{Demand, Workload};
-use crate::allocator::fit::{Misfit, Wanted};
-use crate::allocator::{Action, Candidate, Policy, Why, burden, fullness, next_action};
-use crate::api::{AdminError, Locality, NodeId, RangeAdmin, RangeDescriptor, RangeId, ReplicaRole, SystemError};
+use crate::allocator::{Action, Candidate, Policy, Why, decide, system_voters};
+use crate::api::{AdminError, NodeId, RangeAdmin, RangeDescriptor, RangeId, SystemError};
 use crate::load_pattern::{LoadPattern, SPLIT_REQUESTS};
 use crate::registry::{Duty, Health, NodeLoad, Registry};
 use crate::span_config::borders::border_rows;
-use crate::span_config::{Wishes, span_config_rows};
+use crate::span_config::{Wishes, is_system_key, span_config_rows};
+use crate::store_usage::table_of;
 
 /// A range that has asked its neighbour in vain does so again after so many looks for ranges to merge.
 const MERGE_AGAIN: u32 = 24;
+/// How long a pass waits for one step before it starts the next.
+const STEP_WAIT: Duration = Duration::from_secs(1);
+/// Passes that find work keep this distance for each range, so that deciding takes a small share of a processor.
+const PAUSE_PER_RANGE: Duration = Duration::from_micros(100);
 
 /// How the queue works.
 #[derive(Clone, Copy, Debug)]
@@ -55,7 +62,7 @@ pub struct QueueOptions {
     pub concurrency: usize,
     /// A step that takes longer is given up (the change may still happen; the next pass sees).
     pub step_deadline: Duration,
-    /// Most moves per pass for balance only, of replicas and of leases each.
+    /// Most moves per pass for balance only, of replicas and of leases each. A node with hundreds of leases moves more of them.
     pub balance_moves: u64,
     /// First and longest pause of a range whose step failed.
     pub retry_min: Duration,
@@ -89,78 +96,12 @@ impl Default for QueueOptions {
     }
 }
 
-/// The ranges whose lease this node holds, counted.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct PlacementStatus {
-    /// All of them.
-    pub ranges: u64,
-    /// With fewer live voters than wanted.
-    pub under_replicated: u64,
-    /// With more voters than wanted.
-    pub over_replicated: u64,
-    /// With a voter on a node that is not live.
-    pub impaired: u64,
-    /// In the middle of a change: a learner or a joint configuration.
-    pub changing: u64,
-    /// With replicas, or the lease, elsewhere than a table wants them.
-    pub misplaced: u64,
-}
-
-impl PlacementStatus {
-    /// Name and value of every figure, for metrics.
-    pub fn counters(&self) -> Vec<(&'static str, u64)> {
-        vec![
-            ("leaseholder_ranges", self.ranges),
-            ("under_replicated_ranges", self.under_replicated),
-            ("over_replicated_ranges", self.over_replicated),
-            ("impaired_ranges", self.impaired),
-            ("changing_ranges", self.changing),
-            ("misplaced_ranges", self.misplaced),
-        ]
-    }
-
-    /// The status of these ranges, whose lease `us` holds.
-    pub fn of(ranges: &[Arc<RangeDescriptor>], nodes: &[Candidate], policy: &Policy, wishes: &Wishes, us: NodeId) -> Self {
-        let mut status = PlacementStatus { ranges: ranges.len() as u64, ..Default::default() };
-        let live = |node: NodeId| nodes.iter().any(|candidate| candidate.id == node && candidate.health == Health::Live);
-        for range in ranges {
-            let wanted = Wanted::new(policy, wishes.at(&range.span.start));
-            let voters = || range.replicas.iter().filter(|replica| replica.role == ReplicaRole::Voter);
-            let live_voters = voters().filter(|replica| live(replica.node)).count();
-            status.under_replicated += u64::from(live_voters < wanted.voters());
-            status.over_replicated += u64::from(voters().count() > wanted.voters());
-            status.impaired += u64::from(live_voters < voters().count());
-            status.changing += u64::from(range.replicas.iter().any(|replica| !replica.role.stands()));
-            status.misplaced += u64::from(is_misplaced(range, nodes, &wanted, us));
-        }
-        status
-    }
-}
-
-/// Whether replicas or the lease of a range stand elsewhere than wanted, or some are missing there.
-fn is_misplaced(range: &RangeDescriptor, nodes: &[Candidate], wanted: &Wanted<'_>, us: NodeId) -> bool {
-    let holders = |role: ReplicaRole| {
-        let of_role = range.replicas.iter().filter(move |replica| replica.role == role);
-        of_role.filter_map(|replica| nodes.iter().find(|node| node.id == replica.node)).collect::<Vec<&Candidate>>()
-    };
-    let (voters, silent) = (holders(ReplicaRole::Voter), holders(ReplicaRole::NonVoter));
-    let at: Vec<&Locality> = voters.iter().map(|node| &node.locality).collect();
-    let beside: Vec<&Locality> = silent.iter().map(|node| &node.locality).collect();
-    let lease = voters.iter().zip(wanted.lease_places(&at)).any(|(node, wanted)| node.id == us && !wanted);
-    lease || silent.len() < wanted.others() || wanted.misfit(&at, &beside) != Misfit::default()
-}
-
-/// What is done about one range.
-#[derive(Clone, Debug)]
-enum Step {
-    /// What the allocator says.
-    Place(Action),
-    /// It is split here, since tables want different things on both sides.
-    Border(Key),
-    /// It is split here, since that halves its load.
-    Halve(Key),
-    /// It becomes a part of its left neighbour.
-    Merge,
+/// What tables want of their ranges, as it is stored.
+struct StoredWishes {
+    wishes: Wishes,
+    most_voters: usize,
+    /// The voters of system ranges with which the wishes to follow were last derived.
+    system_voters: Option<usize>,
 }
 
 /// One node's placement.
@@ -169,19 +110,23 @@ pub struct ReplicateQueue {
     registry: Arc<Registry>,
     us: NodeId,
     options: QueueOptions,
+    tasks: TaskGroup,
+    running: Running,
     /// Ranges whose last step failed: when they may be tried again, and the pause after that.
     waiting: Mutex<BTreeMap<RangeId, (Instant, Duration)>>,
-    /// The [`signature`] under which the last pass wanted nothing: until it changes there is nothing to decide, so that ten thousand quiet
+    /// The [`Forecast::signature`] under which the last pass wanted nothing: until it changes there is nothing to decide, so that ten thousand quiet
     /// ranges cost a pass next to nothing.
     settled: Mutex<Option<u64>>,
     /// What is asked of the ranges whose lease this node holds. Those that are asked anything are looked at in every pass.
     workload: Mutex<Workload>,
     /// Leases given to where their load comes from.
     followed: AtomicU64,
-    /// What tables want of their ranges.
+    /// `None` until they have been read.
+    stored_wishes: Mutex<Option<StoredWishes>>,
+    /// The wishes to follow.
     wishes: Mutex<Arc<Wishes>>,
-    /// Whether that is known.
-    looked: AtomicBool,
+    /// Raised after each change of them.
+    wishes_version: AtomicU64,
     /// Ranges that are asked for more than their share: since when, and when that was last seen.
     hot: Mutex<BTreeMap<RangeId, (Instant, Instant)>>,
     /// Ranges split by load.
@@ -211,19 +156,22 @@ impl ReplicateQueue {
             registry,
             us,
             options,
+            tasks: tasks.clone(),
+            running: Running::default(),
             waiting: Mutex::default(),
             settled: Mutex::default(),
             workload: Mutex::new(Workload::new(Instant::now())),
             followed: AtomicU64::new(0),
             wishes: Mutex::default(),
-            looked: AtomicBool::new(false),
+            wishes_version: AtomicU64::new(0),
+            stored_wishes: Mutex::default(),
             hot: Mutex::default(),
             halved: AtomicU64::new(0),
             merges: Mutex::new((Instant::now(), BTreeMap::new())),
             balance_due: Mutex::new(Instant::now()),
             rng,
         });
-        tasks.spawn(passes(Arc::downgrade(&queue), changes, options.interval));
+        tasks.spawn(passes(Arc::downgrade(&queue), changes));
         tasks.spawn(looks(Arc::downgrade(&queue), options.look));
         queue
     }
@@ -246,18 +194,34 @@ impl ReplicateQueue {
 
     /// Learns what tables want of their ranges.
     async fn look(&self) {
-        let Some(wishes) = self.read_wishes().await else { return };
-        let is_first = !self.looked.swap(true, Ordering::Relaxed);
-        if **self.wishes.lock() != wishes {
-            tracing::info!(spans = wishes.all().count(), "the placement wishes of tables have changed");
-            let wishes = Arc::new(wishes);
+        let Some(stored) = self.read_wishes().await.map(Wishes::with_defaults) else { return };
+        let mut known = self.stored_wishes.lock();
+        if known.as_ref().is_none_or(|known| known.wishes != stored) {
+            tracing::info!(spans = stored.all().count(), "the placement wishes of tables have changed");
+            *known = Some(StoredWishes { most_voters: stored.most_voters(), wishes: stored, system_voters: None });
+            drop(known);
+            self.update_wishes(&self.registry.placement_statuses());
+            self.registry.tell_news();
+        }
+    }
+
+    /// Derives the wishes to follow from the stored ones and the number of nodes. Returns whether the stored ones are known.
+    fn update_wishes(&self, nodes: &[Candidate]) -> bool {
+        let (mut stored, policy) = (self.stored_wishes.lock(), &self.options.policy);
+        let Some(stored) = stored.as_mut() else { return false };
+        let is_raised = policy.replication_factor > 1 && self.is_at(Version::LARGE_CLUSTERS) && !Mechanism::SystemReplication.is_off();
+        let voters = if is_raised { system_voters(nodes, policy, stored.most_voters) } else { 0 };
+        if stored.system_voters.replace(voters) != Some(voters) {
+            let wishes = Arc::new(stored.wishes.with_system_voters(voters, policy.replication_factor));
             self.admin.heed(wishes.clone());
             *self.wishes.lock() = wishes;
-            *self.settled.lock() = None;
-        } else if !is_first {
-            return;
+            self.wishes_version.fetch_add(1, Ordering::SeqCst);
         }
-        self.registry.tell_news();
+        true
+    }
+
+    fn is_at(&self, version: Version) -> bool {
+        self.registry.version().allows(version)
     }
 
     /// `None`: they cannot be read now.
@@ -275,84 +239,88 @@ impl ReplicateQueue {
         }
     }
 
-    /// Whether there was anything to do.
-    async fn pass(&self) -> bool {
-        let mut ranges = self.admin.leaseholder_ranges();
-        let (asked, requests) = {
-            let mut workload = self.workload.lock();
-            let asked = workload.note(Instant::now(), &ranges, self.admin.take_requests());
-            workload.note_groups(self.admin.take_group_requests());
-            (asked, workload.per_second())
-        };
-        // Nodes of the release before do not say what they are asked for: beside them only numbers are balanced, as they do it.
-        let requests = if self.registry.version().allows(Version::NEGOTIATED) { requests } else { 0 };
-        self.registry.set_load(NodeLoad { replicas: self.admin.replica_count(), leases: ranges.len() as u64 }, requests);
-        if !self.looked.load(Ordering::Relaxed) {
+    /// Returns the pause before the next pass.
+    async fn pass(self: &Arc<Self>) -> Duration {
+        let (mut ranges, interval) = (self.admin.leaseholder_ranges(), self.options.interval);
+        // A pass that found work is followed by another one soon: most ranges need more than one step.
+        let short_pause = (PAUSE_PER_RANGE * ranges.len() as u32).clamp(interval / 10, interval);
+        let (asked, mut forecast) = self.exchange_loads(&ranges);
+        let knows_wishes = self.update_wishes(&forecast.nodes);
+        if !knows_wishes {
             // A process that has just begun does not know yet where rows may not be.
             ranges.retain(|range| range.span.end[..] <= [TABLE_PREFIX][..]);
         }
-        let nodes = self.registry.placement_statuses();
-        let signature = signature(&ranges, &nodes);
-        let merge = self.next_merge(&ranges, &nodes);
+        let signature = forecast.signature(&ranges) ^ self.wishes_version.load(Ordering::SeqCst);
+        let merge = self.next_merge(&ranges, &forecast.nodes);
         if *self.settled.lock() == Some(signature) {
             ranges.retain(|range| asked.binary_search(&range.id).is_ok());
             if ranges.is_empty() && merge.is_none() {
-                return false;
+                return interval;
             }
         }
-        let (mut steps, settled) = self.decide(&ranges, nodes);
-        *self.settled.lock() = settled.then_some(signature);
+        let (mut steps, settled) = self.decide(&ranges, &mut forecast);
+        // Nor does it know how many voters system ranges need.
+        steps.retain(|planned| knows_wishes || !matches!(planned.step, Step::Place(Action::Remove(_))));
+        *self.settled.lock() = (settled && knows_wishes).then_some(signature);
         // Where something else is to be done, that comes first.
-        steps.extend(merge.filter(|_| steps.is_empty()).map(|range| (range, Step::Merge)));
-        let busy = !steps.is_empty();
-        let running = futures::stream::iter(steps).map(|(range, step)| self.carry_out(range, step));
-        running.buffer_unordered(self.options.concurrency.max(1)).collect::<()>().await;
-        busy
+        let merge = merge.filter(|_| steps.is_empty() && self.running.is_empty());
+        steps.extend(merge.map(|range| Planned { range, step: Step::Merge, footprint: Footprint::default() }));
+        let pause = if steps.is_empty() { interval } else { short_pause };
+        self.start_steps(steps).await;
+        pause
+    }
+
+    /// Reports this node's load, and learns that of all. Also returns the ranges whose demand may have changed.
+    fn exchange_loads(&self, ranges: &[Arc<RangeDescriptor>]) -> (Vec<RangeId>, Forecast) {
+        let (asked, requests) = {
+            let mut workload = self.workload.lock();
+            let asked = workload.note(Instant::now(), ranges, self.admin.take_requests());
+            workload.note_groups(self.admin.take_group_requests());
+            (asked, workload.per_second())
+        };
+        // Beside nodes of older releases only those figures are balanced that they know too.
+        let requests = if self.is_at(Version::NEGOTIATED) { requests } else { 0 };
+        let usage = if self.is_at(Version::LARGE_CLUSTERS) { self.admin.usage() } else { None };
+        self.registry.set_load(NodeLoad { replicas: self.admin.replica_count(), leases: ranges.len() as u64 }, requests);
+        let nodes = self.registry.placement_statuses();
+        (asked, Forecast { stores: Stores::new(self.registry.exchange_usage(usage), &nodes), nodes, us: self.us })
     }
 
     /// The steps of this pass, the most urgent first; and whether nothing is wanted at all, now or when a pause is over.
-    fn decide(&self, ranges: &[Arc<RangeDescriptor>], mut nodes: Vec<Candidate>) -> (Vec<(RangeId, Step)>, bool) {
-        let (now, wishes) = (Instant::now(), self.wishes.lock().clone());
+    fn decide(&self, ranges: &[Arc<RangeDescriptor>], forecast: &mut Forecast) -> (Vec<Planned>, bool) {
+        let (now, wishes, running) = (Instant::now(), self.wishes.lock().clone(), self.running.all());
         let (mut waiting, workload) = (self.waiting.lock(), self.workload.lock());
-        waiting.retain(|id, _| ranges.iter().any(|range| range.id == *id));
-        let mut budget = self.balance_budget(&nodes, now);
-        // A pass waits for its steps, so what is urgent must not stand behind many copies.
-        let (mut copies, mut splits) = (self.options.concurrency as u64, self.options.concurrency);
-        let (mut urgent, mut balance, mut settled) = (Vec::new(), Vec::new(), true);
+        waiting.retain(|id, _| ranges.binary_search_by_key(id, |range| range.id).is_ok());
+        running.values().for_each(|planned| forecast.foresee(planned, 0));
+        let mut budget = self.budget(&forecast.nodes, now);
+        let (mut urgent, mut rationed, mut settled) = (Vec::new(), Vec::new(), true);
         for range in ranges {
-            if waiting.get(&range.id).is_some_and(|(until, _)| *until > now) {
+            if running.contains_key(&range.id) || waiting.get(&range.id).is_some_and(|(until, _)| *until > now) {
                 settled = false;
                 continue;
             }
             let demand = workload.of(range.id);
-            if let Some(step) = self.split_of(range, &wishes, &nodes, demand.as_ref(), now) {
-                settled = false;
-                if let Some(left) = splits.checked_sub(1) {
-                    splits = left;
-                    urgent.push((range.id, step));
-                }
-                continue;
-            }
-            let (wish, requests) = (wishes.at(&range.span.start), demand.as_ref().map_or(0, Demand::per_second));
-            let action = next_action(range, &nodes, &self.options.policy, wish, self.us, workload.with_group(range.id, self.us).as_ref());
-            settled &= action == Action::Nothing;
-            let left = match action {
-                Action::Nothing => continue,
-                Action::Replace { why: Why::Balance, .. } | Action::TransferLease { why: Why::StepAside, .. } => &mut budget.replicas,
-                Action::TransferLease { why: Why::Balance, .. } => &mut budget.leases,
-                Action::Replace { why: Why::Load | Why::Wish, .. } | Action::AddNonVoter(_) => &mut copies,
-                Action::Finish | Action::Add(_) | Action::Remove(_) | Action::Replace { .. } | Action::TransferLease { .. } => {
-                    urgent.push((range.id, Step::Place(action)));
-                    foresee(&mut nodes, action, self.us, requests);
-                    continue;
+            let footprint = Footprint { bytes: self.admin.range_bytes(range.id), table: table_of(&range.span.start) };
+            let (step, gap) = match self.split_of(range, &wishes, &forecast.nodes, demand.as_ref(), now) {
+                Some(split) => (split, 0),
+                None => {
+                    let (wish, demand) = (wishes.at(&range.span.start), workload.with_group(range.id, self.us));
+                    let decision = decide(range, footprint, wish, demand.as_ref(), forecast.view(&self.options.policy));
+                    (Step::Place(decision.action), decision.gap)
                 }
             };
-            let Some(less) = left.checked_sub(1) else { continue };
-            *left = less;
-            balance.push((range.id, Step::Place(action)));
-            foresee(&mut nodes, action, self.us, requests);
+            if matches!(step, Step::Place(Action::Nothing)) {
+                continue;
+            }
+            settled = false;
+            let planned = Planned { range: range.id, step, footprint };
+            let Some(priority) = budget.admit(&planned, gap) else { continue };
+            forecast.foresee(&planned, demand.as_ref().map_or(0, Demand::per_second));
+            let is_first = is_system_key(&range.span.start) && priority == Priority::Urgent;
+            let steps = if priority == Priority::Urgent { &mut urgent } else { &mut rationed };
+            steps.insert(if is_first { 0 } else { steps.len() }, planned);
         }
-        urgent.extend(balance);
+        urgent.extend(rationed);
         (urgent, settled)
     }
 
@@ -430,30 +398,35 @@ impl ReplicateQueue {
         self.merges.lock().1.insert(range, Instant::now() + self.options.merge_look * MERGE_AGAIN);
     }
 
-    /// How many moves for balance this pass may make. Loads of others are as old as their last heartbeat, and every node that sees the same
-    /// imbalance acts on it: each takes the share that makes all of them together close about half of the gap, by chance where it is below one.
-    fn balance_budget(&self, nodes: &[Candidate], now: Instant) -> NodeLoad {
-        let mut rng = self.rng.lock();
-        let mut due = self.balance_due.lock();
+    /// What this pass may do. Moves for balance wait until heartbeats have carried the effect of the last ones.
+    fn budget(&self, nodes: &[Candidate], now: Instant) -> Budget {
+        let (mut rng, mut due) = (self.rng.lock(), self.balance_due.lock());
+        let budget = Budget::new(self.options.concurrency, self.running.large_copies());
         if now < *due {
-            return NodeLoad::default();
+            return budget;
         }
         *due = now + self.options.interval.mul_f64(rng.random_range(0.75..1.25));
-        let live = || nodes.iter().filter(|candidate| candidate.health == Health::Live);
-        let mut share = |most: Option<u64>, least: Option<u64>| {
-            let gap = most.unwrap_or(0).saturating_sub(least.unwrap_or(0));
-            let share = gap as f64 / (2 * live().count().max(1)) as f64;
-            let chance = rng.random_bool(share.fract());
-            (share as u64 + u64::from(chance)).min(self.options.balance_moves)
-        };
-        let replicas = share(live().map(fullness).max(), live().map(fullness).min());
-        let own = live().find(|c| c.id == self.us).map(burden);
-        NodeLoad { replicas, leases: share(own, live().map(burden).min()) }
+        budget.with_balance(nodes, self.us, self.options.balance_moves, rng.random())
     }
 
-    async fn carry_out(&self, range: RangeId, step: Step) {
-        let Step::Merge = step else { return self.change(range, step).await };
-        self.merge(range).await;
+    /// Starts steps in order, a few at a time, for one interval. A step that takes long goes on beside later passes.
+    async fn start_steps(self: &Arc<Self>, steps: Vec<Planned>) {
+        let (until, concurrency) = (Instant::now() + self.options.interval, self.options.concurrency.max(1));
+        let start = |planned: Planned| async move {
+            if Instant::now() >= until || !self.running.insert(&planned, concurrency) {
+                return;
+            }
+            let queue = self.clone();
+            let task = self.tasks.spawn(async move {
+                match planned.step {
+                    Step::Merge => queue.merge(planned.range).await,
+                    step => queue.change(planned.range, step).await,
+                }
+                queue.running.remove(planned.range);
+            });
+            _ = tokio::time::timeout(STEP_WAIT, task).await;
+        };
+        futures::stream::iter(steps).for_each_concurrent(concurrency, start).await;
     }
 
     async fn change(&self, range: RangeId, step: Step) {
@@ -498,57 +471,13 @@ impl ReplicateQueue {
     }
 }
 
-/// Differs (but for a collision, which the next change of anything ends) when anything that decisions depend on does.
-fn signature(ranges: &[Arc<RangeDescriptor>], nodes: &[Candidate]) -> u64 {
-    let mut hasher = rustc_hash::FxHasher::default();
-    for range in ranges {
-        (range.id, range.generation, range.replicas.len()).hash(&mut hasher);
-    }
-    for node in nodes {
-        // Requests always change a little: only their size counts here.
-        let busy = (node.requests / 1000).checked_ilog2();
-        (node.id, node.health as u8, node.duty, busy, node.load.replicas, node.load.leases, &node.locality).hash(&mut hasher);
-    }
-    hasher.finish()
-}
-
-/// What the loads will be after `action` on a range that is asked for so many `requests` a second.
-fn foresee(nodes: &mut [Candidate], action: Action, us: NodeId, requests: u64) {
-    let mut bump = |node: NodeId, replicas: i64, leases: i64| {
-        if let Some(candidate) = nodes.iter_mut().find(|candidate| candidate.id == node) {
-            candidate.load.replicas = candidate.load.replicas.saturating_add_signed(replicas);
-            candidate.load.leases = candidate.load.leases.saturating_add_signed(leases);
-        }
-    };
-    match action {
-        Action::Nothing | Action::Finish => {}
-        Action::Add(node) | Action::AddNonVoter(node) => bump(node, 1, 0),
-        Action::Remove(node) => bump(node, -1, 0),
-        Action::Replace { add, remove, .. } => {
-            bump(add, 1, 0);
-            bump(remove, -1, 0);
-        }
-        Action::TransferLease { to, .. } => {
-            bump(to, 0, 1);
-            bump(us, 0, -1);
-            for node in nodes.iter_mut() {
-                if node.id == to {
-                    node.requests += requests;
-                } else if node.id == us {
-                    node.requests = node.requests.saturating_sub(requests);
-                }
-            }
-        }
-    }
-}
-
 async fn looks(queue: Weak<ReplicateQueue>, interval: Duration) {
     let Some(changed) = queue.upgrade().map(|queue| queue.admin.wishes_changed()) else { return };
     loop {
         let looked = {
             let Some(queue) = queue.upgrade() else { return };
             queue.look().await;
-            queue.looked.load(Ordering::Relaxed)
+            queue.stored_wishes.lock().is_some()
         };
         tokio::select! {
             biased;
@@ -558,14 +487,12 @@ async fn looks(queue: Weak<ReplicateQueue>, interval: Duration) {
     }
 }
 
-async fn passes(queue: Weak<ReplicateQueue>, mut changes: watch::Receiver<u64>, interval: Duration) {
+async fn passes(queue: Weak<ReplicateQueue>, mut changes: watch::Receiver<u64>) {
     loop {
-        let busy = {
+        let pause = {
             let Some(queue) = queue.upgrade() else { return };
             queue.pass().await
         };
-        // A pass that found work is followed by another one soon: most ranges need more than one step.
-        let pause = if busy { interval / 10 } else { interval };
         tokio::select! {
             biased;
             changed = changes.changed() => {

@@ -156,7 +156,7 @@ impl Registry {
                     return refuse("this is one of the nodes that are to leave: ask another one (--host)".into());
                 }
                 if known.iter().any(|(_, duty)| *duty != Duty::Leaving) {
-                    let wishes = Wishes::of_rows(&self.kv()?.scan(span_config_rows()).await?);
+                    let wishes = Wishes::of_rows(&self.kv()?.scan(span_config_rows()).await?).with_defaults();
                     let policy = self.policy.get().copied().unwrap_or_default();
                     can_spare(&self.statuses(), nodes, &policy, &wishes).map_err(SystemError)?;
                 }

@@ -54,6 +54,7 @@ impl Registry {
                     let now = Instant::now();
                     let news = table.merge_record(record, now);
                     table.heard(from, load, said.requests, now);
+                    table.set_usage(from, said.usage);
                     let we_know_more =
                         table.digest() != digest || table.first_range().is_some_and(|first| first.generation > first_generation);
                     (news, we_know_more.then(|| encode(&Gossip::Knowledge(table.knowledge()))))

@@ -35,6 +35,7 @@ mod table;
 mod tests;
 mod upgrade;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -49,7 +50,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use crate::allocator::Policy;
-use crate::api::{Directory, Locality, NodeId, NodeInfo, RangeDescriptor, RangeHost, SystemError, SystemKv};
+use crate::api::{Directory, Locality, NodeId, NodeInfo, RangeDescriptor, RangeHost, StoreUsage, SystemError, SystemKv};
 pub use crate::node_status::{Duty, Health, NodeLoad, NodeStatus};
 use crate::transport::{Service, Transport, TransportError};
 pub use duty::{Member, Order, manage};
@@ -320,6 +321,13 @@ impl Registry {
         *self.own_load.lock() = (load, requests);
     }
 
+    /// Notes the usage of this node's store for its next heartbeat, and returns that of all stores.
+    pub(crate) fn exchange_usage(&self, own: Option<StoreUsage>) -> BTreeMap<NodeId, StoreUsage> {
+        let mut table = self.table.lock();
+        table.set_usage(self.transport.local(), own);
+        table.usages()
+    }
+
     /// How the ranges of this cluster are placed. Once.
     pub fn set_policy(&self, policy: Policy) {
         let _ = self.policy.set(policy);
@@ -400,7 +408,7 @@ impl Registry {
     async fn enter(&self) -> Entrance {
         let mut rng = self.entropy.fork("join").rng();
         // By address: a line is logged when its answer changes.
-        let mut told = std::collections::BTreeMap::new();
+        let mut told = BTreeMap::new();
         loop {
             for address in &self.others() {
                 if let Some(founder) = self.identity.get() {

@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use super::duty::{Member, Order};
 use crate::api::{Locality, NodeId, RangeDescriptor};
 use crate::node_status::{Duty, NodeLoad};
+use crate::store_usage::StoreUsage;
 
 /// The version of what is in this file.
 pub(super) const VERSION: u32 = 1;
@@ -157,16 +158,21 @@ pub(super) struct Said {
     pub gossip: Gossip,
     /// Of `Heartbeat`: the requests that the sender answers in a second, as leaseholder.
     pub requests: u64,
+    /// Of `Heartbeat`, from cluster version 10.
+    pub usage: Option<StoreUsage>,
 }
 
 impl Said {
     pub fn encode(&self) -> Bytes {
-        with_fields(&self.gossip, |fields| fields.field(Version::OLDEST, 1, &self.requests))
+        with_fields(&self.gossip, |fields| {
+            fields.field(Version::OLDEST, 1, &self.requests)?;
+            fields.field(Version::OLDEST, 2, &self.usage)
+        })
     }
 
     pub fn decode(bytes: &[u8]) -> Result<Self, String> {
         let (gossip, mut fields) = read::<Gossip>(bytes)?;
-        Ok(Said { gossip, requests: field(&mut fields, 1)? })
+        Ok(Said { gossip, requests: field(&mut fields, 1)?, usage: field(&mut fields, 2)? })
     }
 }
 
@@ -317,7 +323,7 @@ mod tests {
         assert_eq!(Call::decode(&call.encode()).unwrap(), call);
         assert_eq!(Call::of(Question::Nodes).encode(), encode(&Question::Nodes), "nothing added, nothing changed");
 
-        let said = Said { gossip: Gossip::YouAreRemoved, requests: 300 };
+        let said = Said { gossip: Gossip::YouAreRemoved, requests: 300, usage: Some(StoreUsage::of([(&b"a"[..], 7)], None)) };
         assert_eq!(decode::<Gossip>(&said.encode()).unwrap(), Gossip::YouAreRemoved);
         assert_eq!(Said::decode(&said.encode()).unwrap(), said);
         assert_eq!(Said::decode(&encode(&Gossip::Look)).unwrap().requests, 0);

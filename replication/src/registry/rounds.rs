@@ -93,7 +93,10 @@ impl Registry {
             let first_generation = table.first_range().map_or(0, |first| first.generation);
             let (load, requests) = *self.own_load.lock();
             let gossip = Gossip::Heartbeat { record, load, digest: table.digest(), first_generation };
-            (Said { gossip, requests }.encode(), table.records().filter(|r| r.id != us && !r.removed).map(|r| r.id).collect::<Vec<_>>())
+            (
+                Said { gossip, requests, usage: table.usage(us) }.encode(),
+                table.records().filter(|r| r.id != us && !r.removed).map(|r| r.id).collect::<Vec<_>>(),
+            )
         };
         for peer in peers {
             self.tell(peer, message.clone());

@@ -9,6 +9,7 @@ use tokio::time::Instant;
 use super::records::{Knowledge, NODES_MAX, NodeRecord};
 use crate::api::{NodeId, RangeDescriptor};
 use crate::node_status::{Duty, Health, NodeLoad};
+use crate::store_usage::StoreUsage;
 
 #[derive(Debug)]
 struct Entry {
@@ -16,6 +17,7 @@ struct Entry {
     load: NodeLoad,
     /// Requests a second that it answers as leaseholder.
     requests: u64,
+    usage: Option<StoreUsage>,
     duty: Duty,
     /// When it was last heard, or first heard of: a node that just started gives everybody the time to speak up.
     heard: Instant,
@@ -58,6 +60,22 @@ impl Table {
         self.entries.get(&node).map_or(0, |entry| entry.requests)
     }
 
+    /// What the stores of all members last reported.
+    pub fn usages(&self) -> BTreeMap<NodeId, StoreUsage> {
+        let members = self.entries.iter().filter(|(_, entry)| !entry.record.removed);
+        members.filter_map(|(node, entry)| Some((*node, entry.usage.clone()?))).collect()
+    }
+
+    pub fn usage(&self, node: NodeId) -> Option<StoreUsage> {
+        self.entries.get(&node)?.usage.clone()
+    }
+
+    pub fn set_usage(&mut self, node: NodeId, usage: Option<StoreUsage>) {
+        if let Some(entry) = self.entries.get_mut(&node) {
+            entry.usage = usage;
+        }
+    }
+
     /// What an operator wants of a node.
     pub fn duty(&self, node: NodeId) -> Duty {
         self.entries.get(&node).map(|entry| entry.duty).unwrap_or_default()
@@ -74,7 +92,8 @@ impl Table {
         match self.entries.get_mut(&record.id) {
             None if full => return false,
             None => {
-                let entry = Entry { load: NodeLoad::default(), requests: 0, duty: Duty::default(), heard: now, spoke: false, record };
+                let entry =
+                    Entry { load: NodeLoad::default(), requests: 0, usage: None, duty: Duty::default(), heard: now, spoke: false, record };
                 self.entries.insert(entry.record.id, entry);
             }
             Some(entry) => {

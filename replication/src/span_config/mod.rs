@@ -4,7 +4,7 @@
 //!   0x02 ‖ 's' ‖ start key   → SpanConfig (postcard, and what was added later behind it)
 //! ```
 //! Schema changes write these rows in their own transaction, so a table and its wishes change at one moment. The spans do not overlap. What none covers
-//! has [`SpanConfig::default`]. Leaseholders read them ([`Wishes`]), split ranges at their borders, and place replicas and leases accordingly.
+//! has the default zone, whose row has an empty start key ([`default_zone_key`]). Leaseholders read them ([`Wishes`]), split ranges at their borders, and place replicas and leases accordingly.
 //! Rows are written once the cluster is at `Version::NEGOTIATED`: older nodes do not know them and would place by other rules.
 //!
 //! **What cannot be met.** A share of [`SpanConfig::placed`] for *every* replica is a ban on all other places. If too few nodes meet it, there are fewer
@@ -12,17 +12,26 @@
 //! nodes, two stand there and the others elsewhere.
 
 pub mod borders;
+mod effective;
 mod wishes;
 
 use std::fmt;
 
 use bytes::Bytes;
-use meridian_storage::key::CLUSTER_PREFIX;
+use meridian_storage::key::{CLUSTER_PREFIX, TABLE_PREFIX};
 use meridian_storage::{Key, Span, grown};
 use serde::{Deserialize, Serialize};
 
 pub use self::wishes::Wishes;
 use crate::locality::Locality;
+
+/// The end of the system data, which every statement depends on: range addressing, cluster state, the catalog and sequences.
+pub const SYSTEM_END: &[u8] = &[TABLE_PREFIX, 0, 0, 0, 2];
+
+/// Whether `key` is system data.
+pub(crate) fn is_system_key(key: &[u8]) -> bool {
+    key < SYSTEM_END
+}
 
 /// Whether replicas are wanted where a tier of the locality has a value, or must not be there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -108,6 +117,21 @@ impl SpanConfig {
         grown::read(bytes).map(|(config, _)| config).map_err(|error| error.to_string())
     }
 
+    /// Fills in what this leaves open from the `default` zone. The two counts come together, and so do the three kinds of places.
+    pub fn inherit(&mut self, default: &SpanConfig) {
+        if (self.voters, self.replicas) == (0, 0) {
+            self.voters = if default.voters == 0 { default.replicas } else { default.voters };
+            self.replicas = default.replicas.max(self.voters);
+        }
+        if self.placed.is_empty() && self.voters_placed.is_empty() && self.leases.is_empty() {
+            (self.placed, self.voters_placed, self.leases) =
+                (default.placed.clone(), default.voters_placed.clone(), default.leases.clone());
+        }
+        if self.range_mib == 0 {
+            self.range_mib = default.range_mib;
+        }
+    }
+
     /// Whether a replica may be there at all.
     pub fn allows(&self, place: &Locality) -> bool {
         let bans = self.placed.iter().filter(|share| share.replicas == 0);
@@ -126,6 +150,11 @@ impl SpanConfig {
 /// Where the wishes for the span that begins at `start` are kept.
 pub fn span_config_key(start: &[u8]) -> Key {
     Bytes::from([&[CLUSTER_PREFIX, b's'][..], start].concat())
+}
+
+/// Where the default zone is kept, from cluster version 10. Its `end` is empty, and with `voters` 0 all its replicas vote.
+pub fn default_zone_key() -> Key {
+    span_config_key(&[])
 }
 
 /// Where all of them are.

@@ -15,9 +15,9 @@ use super::{SpanConfig, span_config_rows};
 /// All wishes. Spans do not overlap.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Wishes {
-    by_start: BTreeMap<Key, SpanConfig>,
-    /// For what no row covers.
-    none: SpanConfig,
+    pub(super) by_start: BTreeMap<Key, SpanConfig>,
+    /// For what no row covers: the default zone.
+    pub(super) none: SpanConfig,
     /// Borders that somebody has asked for.
     borders: BTreeSet<Key>,
 }
@@ -30,6 +30,7 @@ impl Wishes {
         let mut wishes = Wishes::default();
         for (key, value) in rows {
             match SpanConfig::from_stored(value) {
+                Ok(default) if *key == prefix && default.end.is_empty() => wishes.none.inherit(&default),
                 Ok(config) => _ = wishes.by_start.insert(key.slice(prefix.len().min(key.len())..), config),
                 Err(error) => tracing::warn!(?key, error, "the placement wishes of a table cannot be read"),
             }
@@ -45,7 +46,12 @@ impl Wishes {
 
     /// Whether nobody wants anything.
     pub fn is_empty(&self) -> bool {
-        self.by_start.is_empty() && self.borders.is_empty()
+        self.by_start.is_empty() && self.borders.is_empty() && self.none == SpanConfig::default()
+    }
+
+    /// What is wanted where no table says anything.
+    pub(crate) fn default_zone(&self) -> &SpanConfig {
+        &self.none
     }
 
     /// Whether a range has to begin at `key`.

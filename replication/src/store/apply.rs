@@ -17,6 +17,7 @@ use super::layout;
 use super::merge::Stage;
 use super::raft_log::Position;
 use super::replica::{Born, Effects, Pending, Replica, Waiter};
+use super::requests::RequestWindow;
 use crate::api::{AdminError, Applied, INITIAL_TERM, LogIndex, RangeDescriptor, RangeReplica};
 
 /// A round of applying that the engine has yet to take.
@@ -103,7 +104,7 @@ impl Replica {
                     return Ok(());
                 }
                 Payload::Command(command, _) => {
-                    let fresh = self.is_fresh(command.request, &mut staged.batch);
+                    let fresh = self.is_fresh(command.request, &mut staged.batch)?;
                     if fresh {
                         staged.batch.extend(command.batch);
                         self.applied.closed = self.applied.closed.max(command.closed);
@@ -111,7 +112,7 @@ impl Replica {
                     Some(fresh)
                 }
                 Payload::Admin(command) => {
-                    let fresh = self.is_fresh(command.request(), &mut staged.batch);
+                    let fresh = self.is_fresh(command.request(), &mut staged.batch)?;
                     Some(fresh && self.apply_admin(*command, staged, fx)?)
                 }
             },
@@ -132,12 +133,17 @@ impl Replica {
         Ok(())
     }
 
-    fn is_fresh(&mut self, request: crate::api::RequestId, batch: &mut Batch) -> bool {
-        if self.requests.contains(request) {
-            return false;
+    fn is_fresh(&mut self, request: crate::api::RequestId, batch: &mut Batch) -> Result<bool, StorageError> {
+        // The window is dropped only while nothing is staged, so the engine has all of it.
+        let requests = match &mut self.requests {
+            Some(requests) => requests,
+            unloaded => unloaded.insert(Box::new(RequestWindow::load(&*self.ctx.engine, self.range, &self.applied)?)),
+        };
+        let is_fresh = !requests.contains(request);
+        if is_fresh {
+            requests.insert(self.range, request, &mut self.applied, batch);
         }
-        self.requests.insert(self.range, request, &mut self.applied, batch);
-        true
+        Ok(is_fresh)
     }
 
     /// Hands the round to the engine and does what follows from it. `false`: the disk is full, the round waits.
@@ -193,7 +199,8 @@ impl Replica {
                     closed: self.applied.closed,
                     ..layout::Applied::default()
                 };
-                self.requests.copy_to(right.id, &mut applied, &mut staged.batch);
+                // The check of this command's own id has loaded the window.
+                self.requests.iter().for_each(|requests| requests.copy_to(right.id, &mut applied, &mut staged.batch));
                 layout::put_applied(&mut staged.batch, right.id, &applied);
                 staged.after = After::Split { left: Arc::from(left), right: Arc::from(right), own: self.is_leader() };
             }

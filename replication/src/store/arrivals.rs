@@ -27,16 +27,16 @@ use bytes::Bytes;
 use meridian_storage::engine::{Batch, Space};
 use meridian_storage::{Span, mvcc};
 use parking_lot::Mutex;
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, OwnedSemaphorePermit, oneshot};
 use tokio::time::Instant;
 
 use super::codec::{from_bytes, to_bytes};
 use super::context::{Context, on_disk};
 use super::handle::ReplicaHandle;
-use super::layout;
 use super::merge::outlived;
-use super::snapshot::{Mark, SnapshotMessage, feed, wipe};
+use super::snapshot::{Mark, Pairs, Permits, RECEIVER_BUSY, RECEIVER_FULL, SnapshotMessage, decode_chunk, feed, wipe};
 use super::worker::{Internal, Room};
+use super::{layout, sizes};
 use crate::api::{NodeId, RangeDescriptor, RangeId, ReplicaId};
 use crate::transport::Handler;
 
@@ -46,8 +46,19 @@ const ABANDONED: Duration = Duration::from_secs(60);
 const ORPHANED: Duration = Duration::from_secs(1);
 
 /// The snapshots on their way in, by range.
-#[derive(Debug, Default)]
-pub(crate) struct Arrivals(Mutex<BTreeMap<RangeId, Slot>>);
+#[derive(Debug)]
+pub(crate) struct Arrivals {
+    slots: Mutex<BTreeMap<RangeId, Slot>>,
+    /// Notified when a slot is free for its next piece, or gone.
+    changed: Notify,
+    permits: Permits,
+}
+
+impl Default for Arrivals {
+    fn default() -> Self {
+        Arrivals { slots: Mutex::default(), changed: Notify::new(), permits: Permits::for_receiving() }
+    }
+}
 
 #[derive(Debug)]
 enum Slot {
@@ -69,27 +80,29 @@ struct Incoming {
     crc: crc32fast::Hasher,
     /// When the last piece came.
     at: Instant,
+    _permit: OwnedSemaphorePermit,
 }
 
 impl Arrivals {
     /// Whether a snapshot of `range` is on its way in, or not yet taken up.
     pub(crate) fn has(&self, range: RangeId) -> bool {
-        self.0.lock().contains_key(&range)
+        self.slots.lock().contains_key(&range)
     }
 
     /// Takes the place of `range` for a new snapshot. `false`: one is being worked on. One that waits is superseded.
     pub(crate) fn reserve(&self, range: RangeId) -> bool {
-        !matches!(self.0.lock().insert(range, Slot::Busy), Some(Slot::Busy))
+        !matches!(self.slots.lock().insert(range, Slot::Busy), Some(Slot::Busy))
     }
 
     /// The snapshot is taken up, or wiped.
     pub(crate) fn forget(&self, range: RangeId) {
-        self.0.lock().remove(&range);
+        self.slots.lock().remove(&range);
+        self.changed.notify_waiters();
     }
 
     /// Takes the snapshot of `range` to work on it, if it waits and is the one that is `meant`.
     fn take(&self, range: RangeId, meant: impl Fn(&Incoming) -> bool) -> Option<Box<Incoming>> {
-        let mut slots = self.0.lock();
+        let mut slots = self.slots.lock();
         let slot = slots.get_mut(&range)?;
         if !matches!(&*slot, Slot::Waiting(incoming) if meant(incoming)) {
             return None;
@@ -101,11 +114,30 @@ impl Arrivals {
     }
 
     fn put_back(&self, range: RangeId, incoming: Box<Incoming>) {
-        self.0.lock().insert(range, Slot::Waiting(incoming));
+        self.slots.lock().insert(range, Slot::Waiting(incoming));
+        self.changed.notify_waiters();
+    }
+
+    /// Takes the snapshot of `range` once all pieces before `number` are written. Their calls run on tasks of their own, in any order.
+    async fn take_in_turn(&self, range: RangeId, sender: (NodeId, ReplicaId), number: u64) -> Option<Box<Incoming>> {
+        let is_meant = |incoming: &Incoming| (incoming.from, incoming.replica) == sender;
+        loop {
+            let changed = self.changed.notified();
+            if let Some(incoming) = self.take(range, |incoming| is_meant(incoming) && incoming.next == number) {
+                return Some(incoming);
+            }
+            let may_come = match self.slots.lock().get(&range)? {
+                Slot::Busy => true,
+                Slot::Waiting(incoming) => is_meant(incoming) && incoming.next <= number,
+            };
+            if !may_come || tokio::time::timeout(ABANDONED, changed).await.is_err() {
+                return None;
+            }
+        }
     }
 
     fn waiting(&self) -> Vec<RangeId> {
-        let slots = self.0.lock();
+        let slots = self.slots.lock();
         slots.iter().filter(|(_, slot)| matches!(slot, Slot::Waiting(_))).map(|(range, _)| *range).collect()
     }
 }
@@ -154,8 +186,14 @@ impl Handler for SnapshotReceiver {
     async fn call(&self, from: NodeId, body: Bytes) -> Result<Bytes, String> {
         let message: SnapshotMessage = from_bytes(&body, "snapshot").map_err(|e| e.to_string())?;
         match message {
-            SnapshotMessage::Begin { range, to, term, descriptor } => self.begin(from, range, to, term, descriptor).await?,
-            SnapshotMessage::Piece { range, to, number, space, pairs } => self.piece(from, range, to, number, space, pairs)?,
+            SnapshotMessage::Begin { range, to, term, descriptor } => self.begin(from, (range, to), term, descriptor, None).await?,
+            SnapshotMessage::Offer { range, to, term, descriptor, bytes } => {
+                self.begin(from, (range, to), term, descriptor, Some(bytes)).await?
+            }
+            SnapshotMessage::Piece { range, to, number, space, pairs } => {
+                self.piece(from, (range, to), number, || Ok((space, pairs))).await?
+            }
+            SnapshotMessage::Chunk { range, to, number, bytes } => self.piece(from, (range, to), number, || decode_chunk(&bytes)).await?,
             SnapshotMessage::End { range, to, pieces, crc, applied } => self.end(from, range, to, pieces, crc, applied).await?,
             SnapshotMessage::Abort { range, to } => self.abort(from, range, to),
         }
@@ -164,7 +202,24 @@ impl Handler for SnapshotReceiver {
 }
 
 impl SnapshotReceiver {
-    async fn begin(&self, from: NodeId, range: RangeId, to: ReplicaId, term: u64, descriptor: RangeDescriptor) -> Result<(), String> {
+    /// Refuses a snapshot if too many are coming in, or if it is for a new replica that does not fit. A sender before version 10 names no size.
+    fn admit(&self, range: RangeId, bytes: Option<u64>) -> Result<OwnedSemaphorePermit, &'static str> {
+        let ctx = &self.0;
+        let is_new = ctx.map.read().get(range).is_none();
+        if is_new && bytes.zip(ctx.engine.disk_space()).is_some_and(|(bytes, space)| space.available <= bytes) {
+            return Err(RECEIVER_FULL);
+        }
+        ctx.arrivals.permits.for_size(bytes.unwrap_or(0)).try_acquire_owned().map_err(|_| RECEIVER_BUSY)
+    }
+
+    async fn begin(
+        &self,
+        from: NodeId,
+        (range, to): (RangeId, ReplicaId),
+        term: u64,
+        descriptor: RangeDescriptor,
+        bytes: Option<u64>,
+    ) -> Result<(), String> {
         let ctx = &self.0;
         if descriptor.id != range || descriptor.replica_on(ctx.node).is_none_or(|r| r.id != to) {
             return Err(format!("{range}: {to} is no replica on {} there", ctx.node));
@@ -173,6 +228,7 @@ impl SnapshotReceiver {
             // Most likely a split that this node has not applied yet.
             return Err(format!("the span overlaps {other} here"));
         }
+        let _permit = self.admit(range, bytes)?;
         let (done, ready) = oneshot::channel();
         let begins = Internal::SnapshotBegins { range, replica: to, term, descriptor: Box::new(descriptor.clone()), done };
         ctx.worker(range).internal.send(begins).map_err(|_| "the store is stopping")?;
@@ -189,7 +245,8 @@ impl SnapshotReceiver {
         }
         tracing::debug!(node = %ctx.node, %range, %from, "a snapshot begins");
         let incarnation = ctx.peers.peer(from).incarnation();
-        let incoming = Incoming { from, incarnation, replica: to, descriptor, next: 0, crc: crc32fast::Hasher::new(), at: Instant::now() };
+        let incoming =
+            Incoming { from, incarnation, replica: to, descriptor, next: 0, crc: crc32fast::Hasher::new(), at: Instant::now(), _permit };
         ctx.arrivals.put_back(range, Box::new(incoming));
         Ok(())
     }
@@ -227,24 +284,23 @@ impl SnapshotReceiver {
         Ok(())
     }
 
-    fn piece(
+    /// `rows` is called in the piece's turn, so that only one piece of a snapshot is uncompressed at a time.
+    async fn piece(
         &self,
         from: NodeId,
-        range: RangeId,
-        to: ReplicaId,
+        (range, to): (RangeId, ReplicaId),
         number: u64,
-        space: Space,
-        pairs: Vec<(Bytes, Bytes)>,
+        rows: impl FnOnce() -> Result<(Space, Pairs), String>,
     ) -> Result<(), String> {
         let arrivals = &self.0.arrivals;
-        let current = arrivals.take(range, |i| i.from == from && i.replica == to && i.next == number);
+        let current = arrivals.take_in_turn(range, (from, to), number).await;
         let mut current = current.ok_or_else(|| format!("{range}: piece {number} is not expected"))?;
-        let written = self.write_piece(&mut current, space, pairs);
+        let written = on_disk(|| rows().and_then(|(space, pairs)| self.write_piece(&mut current, space, pairs)));
         arrivals.put_back(range, current);
         written
     }
 
-    fn write_piece(&self, incoming: &mut Incoming, space: Space, pairs: Vec<(Bytes, Bytes)>) -> Result<(), String> {
+    fn write_piece(&self, incoming: &mut Incoming, space: Space, pairs: Pairs) -> Result<(), String> {
         let range = incoming.descriptor.id;
         let (lower, upper) = match space {
             Space::Data | Space::Lock => mvcc::engine_span(&incoming.descriptor.span),
@@ -261,7 +317,7 @@ impl SnapshotReceiver {
         for (key, value) in pairs {
             batch.put(space, key, value);
         }
-        on_disk(|| self.0.engine.apply(&batch)).map_err(|e| e.to_string())
+        self.0.engine.apply(&batch).map_err(|e| e.to_string())
     }
 
     fn abort(&self, from: NodeId, range: RangeId, to: ReplicaId) {
@@ -290,6 +346,7 @@ impl SnapshotReceiver {
         tracing::debug!(node = %ctx.node, %range, %from, ?applied, "a snapshot is in place");
         let worker = ctx.worker(range);
         let handle = ReplicaHandle::new(to, ctx, worker.requests.clone(), Arc::new(incoming.descriptor));
+        sizes::measure(ctx, &handle);
         ctx.map.write().insert(Arc::new(handle));
         ctx.members_changed();
         worker.internal.send(Internal::SnapshotArrived { range, replica: to }).map_err(|_| "the store is stopping")?;

@@ -119,6 +119,11 @@ impl ReplicaMap {
         self.by_id.values()
     }
 
+    /// All replicas with their first keys, in the order of those.
+    pub(crate) fn by_key(&self) -> impl Iterator<Item = (&Key, &Arc<ReplicaHandle>)> {
+        self.by_start.iter().filter_map(|(start, (_, range))| Some((start, self.by_id.get(range)?)))
+    }
+
     pub(crate) fn for_key(&self, key: &[u8]) -> Option<&Arc<ReplicaHandle>> {
         let (_, (end, range)) = self.by_start.range::<[u8], _>((std::ops::Bound::Unbounded, std::ops::Bound::Included(key))).next_back()?;
         if key < end.as_ref() { self.by_id.get(range) } else { None }
@@ -206,9 +211,6 @@ pub(crate) struct RangeIds {
 
 const ID_BLOCK: u64 = 64;
 
-/// A simulated flush takes as long as so many syncs of the log.
-const FLUSH_SYNCS: u32 = 4;
-
 impl RangeIds {
     pub(crate) fn load(engine: &dyn Engine, node: NodeId, log_writer: LogWriter) -> Result<Self, StorageError> {
         let next = match engine.get(Space::Log, &StoreKey::RangeIdCounter.key())? {
@@ -276,7 +278,10 @@ pub(crate) struct Context {
     /// Snapshots on their way in.
     pub arrivals: super::arrivals::Arrivals,
     /// Bounds the snapshots on their way out.
-    pub sending: Arc<tokio::sync::Semaphore>,
+    pub sending: super::snapshot::Permits,
+    pub flushes: super::flush::Flushes,
+    pub lags: super::lag::Lags,
+    pub processor: super::pacing::SimulatedProcessor,
     pub incarnations: std::sync::atomic::AtomicU64,
     /// Raised whenever the nodes with which ranges are shared may have changed.
     pub membership: std::sync::atomic::AtomicU64,
@@ -360,12 +365,6 @@ impl Context {
                 tracing::info!(node = %self.node, "the store takes writes again");
             }
         }
-    }
-
-    /// Makes applied state durable. Time passes meanwhile, simulated time too: whatever counts on the flush must expect others to have been at work.
-    pub(crate) async fn flush(&self) -> Result<(), StorageError> {
-        self.log_writer.simulate_syncs(FLUSH_SYNCS).await;
-        on_disk(|| self.engine.flush())
     }
 }
 

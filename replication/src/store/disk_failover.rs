@@ -49,7 +49,7 @@ impl Replica {
     }
 
     /// Whether the live voters with healthy disks form a quorum. In a joint configuration they must form one in both halves.
-    fn has_healthy_quorum(&self) -> bool {
+    pub(super) fn has_healthy_quorum(&self) -> bool {
         let Some(descriptor) = &self.descriptor else { return false };
         [ReplicaRole::Incoming, ReplicaRole::Outgoing].into_iter().all(|half| {
             let voters = descriptor.replicas.iter().filter(|replica| replica.role == ReplicaRole::Voter || replica.role == half);

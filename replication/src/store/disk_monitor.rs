@@ -8,23 +8,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use bytes::Bytes;
+use meridian_storage::Version;
 use meridian_storage::engine::{Batch, Space};
-use meridian_storage::{Version, grown};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use super::codec;
 use super::context::{Context, on_disk};
 use super::disk_health::{Detector, DiskState, PeerDisk, SAMPLE_INTERVAL, SLOW_SYNC, SLOWDOWN_MIN};
 use super::layout::StoreKey;
 use crate::api::NodeId;
-use crate::liveness::LivenessMessage;
 
 /// The cluster version from which nodes exchange reports.
-const DISK_REPORTS: Version = Version::GATEWAY_LEASES;
-/// The number of the report among the fields behind a liveness message.
-const REPORT_FIELD: u32 = 1;
+pub(super) const DISK_REPORTS: Version = Version::GATEWAY_LEASES;
 
 /// What a node reports about its disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,7 +45,7 @@ impl DiskReports {
         self.of(node).failover_round != 0
     }
 
-    fn of(&self, node: NodeId) -> DiskReport {
+    pub(super) fn of(&self, node: NodeId) -> DiskReport {
         self.0.lock().get(&node).copied().unwrap_or_default()
     }
 }
@@ -60,21 +55,6 @@ impl Context {
     pub(super) fn is_healthy(&self, node: NodeId) -> bool {
         (node == self.node || self.peers.peer(node).live()) && !self.disks.is_impaired(node)
     }
-}
-
-/// A liveness message with this node's report, if the cluster version allows that.
-pub(super) fn encode_liveness(ctx: &Context, message: &LivenessMessage) -> Bytes {
-    let with_report = || {
-        let mut writer = grown::Writer::new(message, ctx.transport.version().get()).ok()?;
-        writer.field(DISK_REPORTS, REPORT_FIELD, &ctx.disks.of(ctx.node)).ok()?;
-        Some(writer.finish())
-    };
-    with_report().unwrap_or_else(|| codec::to_bytes(message)).into()
-}
-
-pub(super) fn decode_liveness(bytes: &[u8]) -> postcard::Result<(LivenessMessage, DiskReport)> {
-    let (message, mut fields) = grown::read(bytes)?;
-    Ok((message, fields.take(REPORT_FIELD)?))
 }
 
 /// Runs for as long as the store does.

@@ -2,14 +2,18 @@
 //!
 //! Raft's own election timer is not used: a quiet replica has no ticks. [`Replica::tick`] counts the leader's silence instead.
 
+use meridian_clock::controls::Mechanism;
 use raft::StateRole;
 use raft::prelude::{Message, MessageType};
 use rand::Rng as _;
+use tokio::time::Instant;
 
 use super::codec::PacketBody;
+use super::pacing::Turn;
 use super::replica::{Effects, Replica};
-use crate::api::{NodeId, ReplicaId};
+use crate::api::{NodeId, RangeReplica as _, ReplicaId};
 use crate::liveness::PeerEvent;
+use crate::span_config::is_system_key;
 
 /// How long a replica has waited for its leader, and what it has done about it.
 #[derive(Default)]
@@ -25,9 +29,26 @@ pub(super) struct Campaign {
     /// The term in which this replica last became a candidate.
     pub candidate_term: u64,
     /// The term of a leader with an impaired disk, and until when this replica ignores that leader (see [`super::disk_failover`]).
-    pub deposing: Option<(u64, tokio::time::Instant)>,
+    pub deposing: Option<(u64, Instant)>,
     /// Campaigns that this replica has skipped since it last heard a leader, because its own disk is impaired.
     pub deferrals: u32,
+    /// It sleeps until its worker has room for another campaign (see [`super::pacing`]).
+    pub is_queued: bool,
+    /// It has waited for room. Another voter may have got there at the same time.
+    pub was_queued: bool,
+    /// A request waits for a leader, so it campaigns out of turn.
+    pub is_requested: bool,
+    /// Campaigns since it last heard a leader.
+    pub attempts: u32,
+    /// Since when only its promise keeps it from campaigning.
+    pub held_since: Option<Instant>,
+}
+
+impl Campaign {
+    /// The range has a leader.
+    pub fn end(&mut self) {
+        *self = Campaign { patience: self.patience, candidate_term: self.candidate_term, deposing: self.deposing, ..Campaign::default() };
+    }
 }
 
 impl Replica {
@@ -37,6 +58,69 @@ impl Replica {
         if !self.is_leader() && !log.is_up_to_date(message.index, message.log_term) {
             self.campaign.silence = 0;
             self.leaderless(fx);
+        }
+    }
+
+    pub(super) fn heard_leader(&mut self) {
+        if self.campaign.is_queued {
+            self.wake();
+        }
+        self.campaign.end();
+        self.campaign.patience = self.full_patience();
+    }
+
+    /// Whether it holds the lease, or follows a leader that it does not doubt.
+    pub(super) fn has_leader(&self) -> bool {
+        self.leadership.lease_of.is_some()
+            || !self.is_leader() && self.raw.raft.leader_id != raft::INVALID_ID && !self.campaign.asked_leader
+    }
+
+    /// Whether it holds cluster state or the catalog, which requests to all other ranges depend on.
+    pub(super) fn is_system(&self) -> bool {
+        self.span().is_some_and(|span| is_system_key(&span.start))
+    }
+
+    /// See [`crate::api::RangeReplica::request_leader`].
+    pub(super) fn on_leader_request(&mut self, fx: &mut Effects) {
+        self.campaign.is_requested = !self.has_leader();
+        self.leave_campaign_queue(fx);
+    }
+
+    /// Its turn has come. Returns whether it still waited for that.
+    pub(super) fn leave_campaign_queue(&mut self, fx: &mut Effects) -> bool {
+        let is_queued = self.campaign.is_queued && !self.broken;
+        if is_queued {
+            self.wake();
+            // The leader's node may be back by now.
+            self.campaign.asked_leader = false;
+            self.leaderless(fx);
+            self.campaign.asked_leader = true;
+        }
+        is_queued
+    }
+
+    /// Whether it may campaign now. If not, it sleeps until its turn.
+    fn takes_turn(&mut self, fx: &mut Effects) -> bool {
+        let turn = Turn::new(self.range, self.campaign.attempts, self.stagger() > 0);
+        if self.is_system() || self.campaign.is_requested || fx.elections.admit(turn, self.ctx.processor.limits()) {
+            self.campaign.attempts = self.campaign.attempts.saturating_add(1);
+            return true;
+        }
+        (self.campaign.is_queued, self.campaign.was_queued, self.activity.awake) = (true, true, false);
+        false
+    }
+
+    /// Stops prolonging the promise that binds this replica to a node that lives. That costs every range of that node a fresh acknowledgement, so
+    /// while either node lags the replica keeps asking its leader for a while.
+    fn withdraw_promise(&mut self, fx: &mut Effects) {
+        let Some(bound) = self.binding.bound.as_ref().filter(|bound| bound.peer.live()) else { return };
+        let (node, leader) = (bound.peer.node, self.raw.raft.leader_id);
+        if self.campaign.held_since.get_or_insert_with(Instant::now).elapsed() >= self.ctx.lags.withdrawal_delay(self.ctx.node, node) {
+            return bound.peer.withdraw(bound.epoch);
+        }
+        self.campaign.patience = self.retry_patience();
+        if self.node_of(leader) == Some(node) {
+            self.send_to(node, ReplicaId(leader), PacketBody::Wake, fx);
         }
     }
 
@@ -77,6 +161,10 @@ impl Replica {
         if self.is_leader() {
             self.tell_commit();
             self.tend_merge();
+            if self.ctx.lags.is_any() && self.handle.as_ref().is_some_and(|handle| handle.lease().is_ok()) {
+                // Answers are late because of load. Followers that miss this leader withdraw their promises, and then Raft's check goes on.
+                self.raw.raft.election_elapsed = 0;
+            }
             self.raw.tick();
             self.try_quiet(fx);
             return;
@@ -137,18 +225,18 @@ impl Replica {
         if self.is_held(now, None) {
             // This replica has asked nobody for a vote, so trying again soon disturbs nobody.
             self.campaign.patience = 2 + self.rng.random_range(0..4);
-            if let Some(bound) = &self.binding.bound
-                && bound.peer.live()
-            {
-                bound.peer.withdraw(bound.epoch);
-            }
-            return;
+            return self.withdraw_promise(fx);
         }
         self.campaign.vote_withheld = false;
-        if !may_run || self.defers_campaign() {
-            return;
+        if may_run && !self.defers_campaign() && self.takes_turn(fx) {
+            self.campaign_after(leader);
         }
-        if self.missed_by_majority(leader) {
+    }
+
+    /// Campaigns to succeed the replica `leader`.
+    fn campaign_after(&mut self, leader: u64) {
+        let may_collide = self.campaign.was_queued && self.stagger() > 0;
+        if !may_collide && self.missed_by_majority(leader) {
             // A pre-vote would only ask what is known already.
             self.campaign.patience = self.candidate_patience();
             let mut message = Message { to: self.id.0, from: self.id.0, term: self.term(), ..Message::default() };
@@ -171,15 +259,40 @@ impl Replica {
         if super::codec::is_joint(descriptor) || self.ctx.peers.peer(node).live() {
             return false;
         }
-        let at = tokio::time::Instant::now();
+        let at = Instant::now();
         let voters = descriptor.replicas.iter().filter(|r| super::codec::votes(r));
         let missing = voters.clone().filter(|r| r.id == self.id || self.ctx.peers.missed_by(node, r.node, at)).count();
         missing > voters.count() / 2
     }
 
+    /// Whether news of a peer may change anything here.
+    pub(super) fn is_affected_by(&self, node: NodeId, event: PeerEvent) -> bool {
+        if self.broken || self.descriptor.as_ref().is_none_or(|d| d.replica_on(node).is_none()) {
+            return false;
+        }
+        let leader = self.raw.raft.leader_id;
+        match event {
+            // Every live voter's promise counted when the range went quiet. If they are still a quorum, it can stay quiet.
+            PeerEvent::Down if self.is_leader() => self.activity.awake || !self.has_healthy_quorum() || Mechanism::ElectionPacing.is_off(),
+            PeerEvent::DiskImpaired if self.is_leader() => false,
+            _ if self.is_leader() => true,
+            PeerEvent::Epoch | PeerEvent::Up { restarted: false } => false,
+            _ => leader == raft::INVALID_ID || self.node_of(leader) == Some(node),
+        }
+    }
+
+    /// Whether the loss of a peer is over by the time that this replica hears of it.
+    fn is_outdated(&self, node: NodeId, event: PeerEvent) -> bool {
+        let peer = self.ctx.peers.peer(node);
+        // A restart ends the epoch, so an acknowledgement in the present one went to the new process.
+        let follows_new_process =
+            || self.binding.bound.as_ref().is_some_and(|b| b.epoch != 0 && b.epoch == peer.stamp(self.ctx.clock.now()));
+        if event == PeerEvent::Down { peer.live() } else { follows_new_process() }
+    }
+
     /// What became of a peer.
     pub(crate) fn on_peer(&mut self, node: NodeId, event: PeerEvent, fx: &mut Effects) {
-        if self.broken || self.descriptor.as_ref().is_none_or(|d| d.replica_on(node).is_none()) {
+        if !self.is_affected_by(node, event) {
             return;
         }
         if self.is_leader() {
@@ -196,9 +309,7 @@ impl Replica {
         if event == PeerEvent::DiskImpaired {
             return self.depose(node);
         }
-        let followed = self.node_of(self.raw.raft.leader_id) == Some(node) || self.raw.raft.leader_id == raft::INVALID_ID;
-        let lost = matches!(event, PeerEvent::Down | PeerEvent::Up { restarted: true });
-        if followed && lost {
+        if !self.is_outdated(node, event) {
             self.wake();
             self.campaign.asked_leader = true;
             self.campaign.silence = 0;

@@ -22,6 +22,7 @@ use super::compression::compress;
 use super::context::{Context, RangeIds};
 use super::heat::Heat;
 use super::merge::Stage;
+use super::sizes::Size;
 use super::tally::Tally;
 use super::worker::{ProposalKind, Request, WorkerMessage};
 use crate::api::{
@@ -117,6 +118,7 @@ pub struct ReplicaHandle {
     range_ids: Arc<RangeIds>,
     pub(crate) tally: Tally,
     pub(crate) heat: Heat,
+    pub(crate) size: Size,
     closes_ahead: AtomicBool,
     /// Where the range stands in a merge.
     stage: RwLock<Option<Stage>>,
@@ -150,6 +152,7 @@ impl ReplicaHandle {
             range_ids: ctx.range_ids.clone(),
             tally: Tally::default(),
             heat: Heat::default(),
+            size: Size::default(),
             closes_ahead: AtomicBool::new(false),
             stage: RwLock::new(None),
             served: AtomicU64::new(0),
@@ -344,6 +347,11 @@ impl RangeReplica for ReplicaHandle {
         // If the worker is too busy to hear of it the range is not forgotten: the proposal that mostly follows wakes it as well.
         let _ = self.worker.try_send(WorkerMessage::Request { range: self.range, request: Request::Stir });
         Timestamp::from_raw(self.published.load(Ordering::SeqCst))
+    }
+
+    fn request_leader(&self) {
+        // The request that waits asks again.
+        let _ = self.worker.try_send(WorkerMessage::Request { range: self.range, request: Request::Leader });
     }
 
     fn closes_ahead(&self) -> bool {

@@ -8,11 +8,16 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::replica::Replica;
+use super::snapshot_sender::Outcome;
 use crate::api::{AdminError, ReplicaId};
 
 /// A learner whose node has been silent for this long is given up. A process that is started again is back sooner, and waiting longer would hold up other
 /// changes.
 const SILENT_MAX: Duration = Duration::from_secs(15);
+
+/// A learner is also given up when it has made no progress for this long, or after this many snapshots have failed.
+const STALL_MAX: Duration = Duration::from_secs(90);
+const FAILED_SNAPSHOTS_MAX: u32 = 3;
 
 /// Somebody waits for a learner to catch up.
 pub(super) struct CatchUp {
@@ -21,6 +26,10 @@ pub(super) struct CatchUp {
     silent: Option<Instant>,
     /// It was heard of since somebody waits.
     heard: bool,
+    /// When its snapshot last went on, or it last came closer to the end of the log.
+    progressed: Instant,
+    least_lag: u64,
+    failed_snapshots: u32,
     pub done: oneshot::Sender<Result<(), AdminError>>,
 }
 
@@ -32,10 +41,46 @@ pub(super) struct CatchUps {
     pub waiting: Vec<CatchUp>,
 }
 
+impl CatchUps {
+    pub fn note_progress(&mut self, replica: ReplicaId) {
+        self.waiting.iter_mut().filter(|one| one.replica == replica).for_each(|one| one.progressed = Instant::now());
+    }
+
+    pub fn note_snapshot(&mut self, replica: ReplicaId, outcome: Outcome) {
+        match outcome {
+            Outcome::Delivered | Outcome::Busy => self.note_progress(replica),
+            Outcome::Failed => self.waiting.iter_mut().filter(|one| one.replica == replica).for_each(|one| one.failed_snapshots += 1),
+            Outcome::Refused => {}
+        }
+    }
+}
+
+impl CatchUp {
+    /// Why waiting is in vain, if it is.
+    fn failure(&self) -> Option<String> {
+        let replica = self.replica;
+        if self.silent.is_some_and(|since| since.elapsed() > SILENT_MAX) {
+            Some(format!("the node of {replica} has fallen silent"))
+        } else if self.failed_snapshots >= FAILED_SNAPSHOTS_MAX {
+            Some(format!("{FAILED_SNAPSHOTS_MAX} snapshots for {replica} have failed"))
+        } else {
+            (self.progressed.elapsed() > STALL_MAX).then(|| format!("{replica} has made no progress for {STALL_MAX:?}"))
+        }
+    }
+}
+
 impl Replica {
     pub(crate) fn wait_caught_up(&mut self, replica: ReplicaId, done: oneshot::Sender<Result<(), AdminError>>) {
         self.wake();
-        self.followers.waiting.push(CatchUp { replica, silent: None, heard: false, done });
+        self.followers.waiting.push(CatchUp {
+            replica,
+            silent: None,
+            heard: false,
+            progressed: Instant::now(),
+            least_lag: u64::MAX,
+            failed_snapshots: 0,
+            done,
+        });
     }
 
     pub(super) fn finish_catch_ups(&mut self) {
@@ -54,6 +99,9 @@ impl Replica {
             let receives = !one.heard && prs.get(replica.0).is_some_and(|p| p.state == ProgressState::Snapshot);
             let silent = !live && !receives;
             one.silent = if silent { one.silent.or_else(|| Some(Instant::now())) } else { None };
+            if let Some(lag) = prs.get(replica.0).map(|p| committed.saturating_sub(p.matched)).filter(|lag| *lag < one.least_lag) {
+                (one.least_lag, one.progressed) = (lag, Instant::now());
+            }
             // Not quite all: entries keep coming under load, and joint consensus waits for the rest anyway.
             match prs.get(replica.0) {
                 // And its promise must count before its vote does, or the lease would end for a moment.
@@ -65,10 +113,10 @@ impl Replica {
                 {
                     drop(one.done.send(Ok(())));
                 }
-                Some(_) if one.silent.is_some_and(|since| since.elapsed() > SILENT_MAX) => {
-                    drop(one.done.send(Err(AdminError::Invalid(format!("the node of {replica} has fallen silent")))));
-                }
-                Some(_) => waiting.push(one),
+                Some(_) => match one.failure() {
+                    Some(why) => drop(one.done.send(Err(AdminError::Invalid(why)))),
+                    None => waiting.push(one),
+                },
                 None => drop(one.done.send(Err(AdminError::Invalid(format!("{replica} is no member of {}", self.range))))),
             }
         }

@@ -138,6 +138,7 @@ impl Replica {
         }
         if !self.leadership.was_leader {
             self.leadership.was_leader = true;
+            self.campaign.end();
             self.end_transfer(false);
             self.leadership.stamps.clear();
             self.set_split_in_flight(false);

@@ -25,8 +25,8 @@ use super::replica::{Replica, Waiter};
 use super::worker::Request;
 use crate::api::{AdminError, NodeId, RangeDescriptor, RangeReplica as _, ReplicaDescriptor, ReplicaId, ReplicaRole, Term};
 
-/// How long a learner may take to get its snapshot and catch up.
-const CATCH_UP: Duration = Duration::from_secs(900);
+/// A learner may take any time to get its snapshot and catch up. Its leader gives it up when it makes no progress (`learners`).
+const CATCH_UP: Duration = Duration::MAX;
 
 /// One step of a change of members.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -112,6 +112,13 @@ pub(crate) fn plan(descriptor: &RangeDescriptor, change: &Change) -> Result<(Con
 }
 
 impl Replica {
+    /// Whether most of the voters that `next` leads to are live. Placement learns of a failure seconds later than the store does.
+    fn keeps_live_majority(&self, next: &RangeDescriptor) -> bool {
+        let staying = next.replicas.iter().filter(|replica| matches!(replica.role, ReplicaRole::Voter | ReplicaRole::Incoming));
+        let live = staying.clone().filter(|replica| replica.id == self.id || self.ctx.peers.peer(replica.node).live());
+        live.count() * 2 > staying.count()
+    }
+
     pub(super) fn propose_change(&mut self, change: &Change, done: oneshot::Sender<Result<(), AdminError>>) {
         let serving = self.handle.as_ref().is_some_and(|h| h.lease_term() == Some(Term(self.term())));
         // M4 of `merge`: for a moment after one nothing else changes.
@@ -130,6 +137,9 @@ impl Replica {
             Ok(planned) => planned,
             Err(why) => return drop(done.send(Err(AdminError::Invalid(why)))),
         };
+        if matches!(change, Change::EnterJoint { remove: Some(_), .. }) && !self.keeps_live_majority(&next) {
+            return drop(done.send(Err(AdminError::Invalid(format!("the voters that {} would keep have no live majority", self.range)))));
+        }
         let request = self.own_request();
         cc.context = codec::to_bytes(&MembershipChange { request, at_generation: descriptor.generation, descriptor: next });
         debug_assert!(!cc.bytes().is_empty());

@@ -13,7 +13,10 @@
 //!   merge       two neighbouring ranges become one
 //!   loss        a store whose log has lost records
 //!   disk_*      a stalled or slow disk is detected, and its node's leases move
-//!   background  heartbeats, flushing and cutting logs, splitting by size
+//!   pacing lag  bounds on the work that one event causes; patience with nodes that are busy
+//!   heartbeats  the exchange of promises
+//!   sizes       how large replicas are; splitting by size
+//!   background  flushing and cutting logs
 //! ```
 //! **Crash.** Log records are synced before anything depends on them. Applied state is not: it comes back as of some earlier moment and
 //! the log is replayed from the position found with it. So a log is cut only below what a completed flush covers.
@@ -35,10 +38,13 @@ mod disk_health;
 mod disk_monitor;
 mod election;
 mod entry_spans;
+mod flush;
 #[cfg(test)]
 mod forms;
 mod handle;
+mod heartbeats;
 mod heat;
+mod lag;
 mod layout;
 mod learners;
 mod lease;
@@ -46,6 +52,7 @@ pub mod loss;
 mod membership;
 mod merge;
 pub mod metrics;
+mod pacing;
 mod quiet;
 mod raft_log;
 mod removal;
@@ -53,7 +60,9 @@ pub mod replay;
 mod replica;
 mod requests;
 mod runs;
+mod sizes;
 mod snapshot;
+mod snapshot_sender;
 mod split;
 mod tally;
 #[cfg(test)]
@@ -91,7 +100,7 @@ use crate::addressing::AddressPublisher;
 pub use crate::api::HotRange;
 use crate::api::{
     AdminError, INITIAL_TERM, NodeId, NotLeaseholder, RangeAdmin, RangeDescriptor, RangeEvents, RangeHost, RangeId, RangeReplica,
-    ReplicaDescriptor, ReplicaId, ReplicaRole, RequestId, SystemKv,
+    ReplicaDescriptor, ReplicaId, ReplicaRole, RequestId, StoreUsage, SystemKv,
 };
 use crate::consistency::ChecksumReport;
 use crate::liveness::Peers;
@@ -216,7 +225,10 @@ impl Store {
             checksums: Mutex::default(),
             log_garbage: Mutex::default(),
             arrivals: Arrivals::default(),
-            sending: Arc::new(tokio::sync::Semaphore::new(background::SNAPSHOTS_AT_ONCE)),
+            sending: snapshot::Permits::for_sending(),
+            flushes: Default::default(),
+            lags: Default::default(),
+            processor: Default::default(),
             incarnations: AtomicU64::new(1),
             membership: AtomicU64::new(1),
             removals: Default::default(),
@@ -258,6 +270,11 @@ impl Store {
     /// Starts to watch the latency of log syncs. From then on other nodes take this node's leases while its disk is stalled or slow. Call it once.
     pub fn monitor_disk(&self) {
         self.ctx.tasks.spawn(disk_monitor::run(self.ctx.clone()));
+    }
+
+    /// For the simulator, where time stands still during work: from now on each message or event takes a replica so long.
+    pub fn simulate_step_time(&self, time: std::time::Duration) {
+        self.ctx.processor.set_step_time(time);
     }
 
     /// The duration of the last log sync, or the age of the one in progress if that is longer.
@@ -391,6 +408,14 @@ impl RangeAdmin for Store {
 
     fn replica_count(&self) -> u64 {
         self.ctx.map.read().all().count() as u64
+    }
+
+    fn usage(&self) -> Option<StoreUsage> {
+        Some(sizes::usage(&self.ctx))
+    }
+
+    fn range_bytes(&self, range: RangeId) -> u64 {
+        self.ctx.map.read().get(range).map_or(0, |handle| handle.size.bytes())
     }
 
     fn take_group_requests(&self) -> Vec<((RangeId, NodeId), u64)> {

@@ -25,6 +25,7 @@ impl Replica {
     pub(super) fn wake(&mut self) {
         self.leave_feed();
         self.activity.awake = true;
+        self.campaign.is_queued = false;
         self.activity.idle_ticks = 0;
     }
 
@@ -70,7 +71,7 @@ impl Replica {
         for (node, peer) in &followers {
             self.send_to(*node, ReplicaId(*peer), PacketBody::Quiet { term, commit: last }, fx);
         }
-        self.go_quiet();
+        self.go_quiet(fx);
         self.join_feed(followers.iter().map(|(node, _)| *node).collect());
     }
 
@@ -101,16 +102,28 @@ impl Replica {
         }
     }
 
-    pub(super) fn on_quiet(&mut self, from: ReplicaId, term: u64, commit: u64) {
+    pub(super) fn on_quiet(&mut self, from: ReplicaId, term: u64, commit: u64, fx: &mut Effects) {
         let here = self.term() == term && self.raw.raft.leader_id == from.0;
         self.campaign.silence = 0;
         if here && self.last_index() == commit && self.applied.index == commit {
-            self.go_quiet();
+            self.go_quiet(fx);
         }
     }
 
-    fn go_quiet(&mut self) {
-        self.activity.awake = false;
+    fn go_quiet(&mut self, fx: &mut Effects) {
+        (self.activity.awake, self.campaign.is_queued) = (false, false);
         self.raw.mut_store().shed(0, 0);
+        if let Some(requests) = &self.requests {
+            fx.quiet_windows.insert(self.range, requests.bytes());
+        }
+    }
+
+    /// Frees the memory that only a busy replica needs, unless it is awake again.
+    pub(super) fn shrink(&mut self) {
+        if !self.activity.awake && self.staged.is_none() {
+            self.requests = None;
+            self.to_apply.shrink_to_fit();
+            self.raw.raft.maybe_free_inflight_buffers();
+        }
     }
 }

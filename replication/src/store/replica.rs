@@ -40,10 +40,11 @@ use super::layout;
 use super::learners::{CatchUp, CatchUps};
 use super::lease::Leadership;
 use super::merge::{MERGED, Stage};
+use super::pacing::Elections;
 use super::quiet::Activity;
 use super::raft_log::{Position, RaftLog};
 use super::removal::Removals;
-use super::requests::RequestWindow;
+use super::requests::{QuietWindows, RequestWindow};
 use super::transfer::Transfer;
 use super::votes::{Binding, Bound};
 use super::worker::{ProposalKind, Request};
@@ -75,6 +76,9 @@ pub(crate) struct Effects {
     pub born: Vec<Born>,
     /// Ranges with something to do at the next tick.
     pub awake: Vec<RangeId>,
+    /// The worker's campaigns. Like the next field, this outlasts the round.
+    pub elections: Elections,
+    pub quiet_windows: QuietWindows,
 }
 
 /// A replica to be taken up by its worker: its state is in the engine.
@@ -87,6 +91,7 @@ pub(crate) struct Born {
 }
 
 /// A follower that needs a snapshot.
+#[derive(Clone, Copy)]
 pub(crate) struct SnapshotOrder {
     pub range: RangeId,
     pub to: ReplicaId,
@@ -136,7 +141,8 @@ pub(crate) struct Replica {
     /// Where the range stands in a merge.
     pub(super) stage: Option<Stage>,
     pub(super) applied: layout::Applied,
-    pub(super) requests: RequestWindow,
+    /// `None`: it is only in the engine.
+    pub(super) requests: Option<Box<RequestWindow>>,
     pub(super) pending: BTreeMap<u64, Pending>,
     unpersisted: VecDeque<Unpersisted>,
     pub(super) sampled_entries: Vec<SampledEntry>,
@@ -175,12 +181,8 @@ impl Replica {
     ) -> Result<Replica, StorageError> {
         let engine = ctx.engine.clone();
         let descriptor = handle.as_ref().map(|h| h.descriptor());
-        let (applied, requests, stage) = match &descriptor {
-            Some(_) => {
-                let applied = layout::read_applied(&*engine, range)?;
-                let requests = RequestWindow::load(&*engine, range, &applied)?;
-                (applied, requests, layout::read_stage(&*engine, range)?)
-            }
+        let (applied, stage) = match &descriptor {
+            Some(_) => (layout::read_applied(&*engine, range)?, layout::read_stage(&*engine, range)?),
             None => Default::default(),
         };
         let conf = descriptor.as_deref().map(codec::conf_state).unwrap_or_default();
@@ -212,7 +214,7 @@ impl Replica {
             descriptor,
             stage,
             applied,
-            requests,
+            requests: None,
             pending: BTreeMap::new(),
             unpersisted: VecDeque::new(),
             sampled_entries: Vec::new(),
@@ -244,6 +246,7 @@ impl Replica {
         if let Some(handle) = &replica.handle {
             handle.set_applied(replica.applied.index, replica.applied.closed);
             handle.set_stage(replica.stage.clone());
+            handle.size.note_flushed(replica.applied.index);
         }
         replica.campaign.patience = replica.stagger();
         Ok(replica)
@@ -368,6 +371,7 @@ impl Replica {
                 self.propose(Term(self.term()), payload, Waiter::Index(done));
             }
             Request::Stir => self.wake(),
+            Request::Leader => self.on_leader_request(fx),
             Request::Traced { parent, request } => self.on_traced_request(&parent, *request, fx),
             Request::Diverged { node, index, expected } => {
                 if let Some(to) = self.descriptor.as_ref().and_then(|d| d.replica_on(node).copied()) {
@@ -398,7 +402,7 @@ impl Replica {
                 Ok(_) | Err(_) => tracing::warn!(range = %self.range, from = %node, "malformed raft message dropped"),
             },
             PacketBody::Quiet { term, .. } if self.is_deposing(term) => {}
-            PacketBody::Quiet { term, commit } => self.on_quiet(packet.from, term, commit),
+            PacketBody::Quiet { term, commit } => self.on_quiet(packet.from, term, commit, fx),
             PacketBody::Wake if self.is_stranger(packet.from.0) => self.tell_gone(packet.from.0, node, fx),
             PacketBody::Wake => {
                 self.wake();
@@ -449,13 +453,7 @@ impl Replica {
             MsgAppend | MsgHeartbeat if self.is_deposing(message.term) => return,
             // To refuse it would bring a snapshot of what is here already. The leader is told when the flush is over.
             MsgAppend if self.is_being_born() => return,
-            MsgAppend | MsgHeartbeat | MsgSnapshot if message.term >= self.term() => {
-                self.campaign.silence = 0;
-                self.campaign.asked_leader = false;
-                self.campaign.vote_withheld = false;
-                self.campaign.deferrals = 0;
-                self.campaign.patience = self.full_patience();
-            }
+            MsgAppend | MsgHeartbeat | MsgSnapshot if message.term >= self.term() => self.heard_leader(),
             MsgAppendResponse | MsgHeartbeatResponse => self.note_stamp(node, &message, stamp),
             _ => {}
         }
@@ -528,6 +526,9 @@ impl Replica {
         self.follow_leadership(fx);
         if self.raw.has_ready() {
             return self.advance(fx);
+        }
+        if !fx.elections.is_idle() && self.has_leader() {
+            fx.elections.finish(self.range);
         }
         if self.activity.awake {
             fx.awake.push(self.range);
@@ -633,6 +634,7 @@ impl Replica {
         if self.broken || self.handle.is_none() {
             return;
         }
+        self.handle.iter().for_each(|handle| handle.size.note_flushed(flushed));
         let mut cut = flushed.min(self.applied.index);
         if let Some(keep) = self.followers.keep_from {
             cut = cut.min(keep);
@@ -643,7 +645,7 @@ impl Replica {
             let slowest = match self.is_leader() {
                 true => self.raw.raft.prs().iter().map(|(_, p)| p.matched).min().unwrap_or(cut),
                 // Quiet: its leader has said that all who are there have everything.
-                false if !self.activity.awake => cut,
+                false if !self.activity.awake && !self.campaign.is_queued => cut,
                 false => floor,
             };
             cut = cut.min(slowest.max(floor));

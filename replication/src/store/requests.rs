@@ -4,11 +4,15 @@
 //! right half of a split. So all replicas agree about what is fresh, whoever leads.
 //!
 //! The newest few ids are part of the applied position, which is written anyway; [`BLOCK`] of them at a time go to a ring of blocks.
+//!
+//! A replica loads its window when it applies a command. Its worker drops the copy in memory once the range has been quiet ([`QuietWindows`]).
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 use meridian_storage::engine::{Batch, Reader, Space, StorageError};
 use rustc_hash::FxHashSet;
+use tokio::time::Instant;
 
 use super::codec::corrupt;
 use super::layout::{self, Applied};
@@ -24,12 +28,22 @@ const BLOCK: u64 = 8;
 /// take gigabytes.
 const WINDOW_OF_SPLIT: usize = 256;
 
+/// A window builds its hash set after this many inserts. Until then a linear search costs less.
+const INSERTS_BEFORE_SET: u32 = 32;
+
+/// A quiet range keeps its window in memory for this long, so that a few writes a second do not load it each time.
+const QUIET_KEPT: Duration = Duration::from_secs(10);
+/// The memory for the windows of one worker's quiet ranges.
+const QUIET_BYTES_MAX: usize = 4 << 20;
+
 #[derive(Debug, Default)]
 pub(crate) struct RequestWindow {
     /// Oldest first; at most [`WINDOW`].
     ring: VecDeque<RequestId>,
-    /// The same ids; never iterated.
-    set: FxHashSet<u128>,
+    /// The same ids, if the range is busy; never iterated.
+    set: Option<FxHashSet<u128>>,
+    /// Since the window was loaded.
+    inserts: u32,
 }
 
 impl RequestWindow {
@@ -58,22 +72,34 @@ impl RequestWindow {
     }
 
     pub(crate) fn contains(&self, request: RequestId) -> bool {
-        self.set.contains(&request.0)
+        self.set.as_ref().map_or_else(|| self.ring.contains(&request), |set| set.contains(&request.0))
+    }
+
+    /// The memory that it takes.
+    pub(crate) fn bytes(&self) -> usize {
+        (self.ring.capacity() + self.set.as_ref().map_or(0, FxHashSet::capacity)) * size_of::<RequestId>()
     }
 
     fn remember(&mut self, request: RequestId) {
         if self.ring.len() as u64 >= WINDOW
             && let Some(old) = self.ring.pop_front()
+            && let Some(set) = &mut self.set
         {
-            self.set.remove(&old.0);
+            set.remove(&old.0);
         }
         self.ring.push_back(request);
-        self.set.insert(request.0);
+        if let Some(set) = &mut self.set {
+            set.insert(request.0);
+        }
     }
 
     /// Records a fresh request of `range` in `applied`, which the caller writes, and in `batch`.
     pub(crate) fn insert(&mut self, range: RangeId, request: RequestId, applied: &mut Applied, batch: &mut Batch) {
         self.remember(request);
+        self.inserts = self.inserts.saturating_add(1);
+        if self.inserts == INSERTS_BEFORE_SET {
+            self.set = Some(self.ring.iter().map(|id| id.0).collect());
+        }
         applied.newest.push(request);
         if applied.newest.len() as u64 == BLOCK {
             let block: Vec<u8> = applied.newest.drain(..).flat_map(|id| id.0.to_be_bytes()).collect();
@@ -89,6 +115,38 @@ impl RequestWindow {
         for id in self.ring.iter().skip(self.ring.len().saturating_sub(WINDOW_OF_SPLIT)) {
             copy.insert(range, *id, applied, batch);
         }
+    }
+}
+
+/// The quiet ranges of one worker whose windows are in memory.
+#[derive(Default)]
+pub(crate) struct QuietWindows {
+    /// The bytes of each, by when it went quiet.
+    by_age: BTreeMap<(Instant, RangeId), usize>,
+    since: BTreeMap<RangeId, Instant>,
+    bytes: usize,
+}
+
+impl QuietWindows {
+    pub(super) fn insert(&mut self, range: RangeId, bytes: usize) {
+        let now = Instant::now();
+        if let Some(before) = self.since.insert(range, now) {
+            self.bytes -= self.by_age.remove(&(before, range)).unwrap_or(0);
+        }
+        self.by_age.insert((now, range), bytes);
+        self.bytes += bytes;
+    }
+
+    /// Removes a range whose window is to be dropped. It may be awake again.
+    pub(super) fn evict(&mut self) -> Option<RangeId> {
+        let oldest = self.by_age.first_entry()?;
+        if self.bytes <= QUIET_BYTES_MAX && oldest.key().0.elapsed() < QUIET_KEPT {
+            return None;
+        }
+        let ((_, range), bytes) = oldest.remove_entry();
+        self.bytes -= bytes;
+        self.since.remove(&range);
+        Some(range)
     }
 }
 

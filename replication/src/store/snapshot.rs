@@ -2,14 +2,15 @@
 //!
 //! ```text
 //!   leader                                        follower
-//!   frozen view of the engine ── Begin ─────────▶ makes room: old state out, mark "incoming", span reserved
-//!                             ── Piece, Piece … ▶ straight into place; each is a call, so the stream paces itself
+//!   frozen view of the engine ── Offer ─────────▶ makes room: old state out, mark "incoming", span reserved
+//!                             ── Chunk, Chunk … ▶ straight into place, in order; several calls are in flight at a time
 //!                             ── End(crc) ──────▶ state and position in, mark out, *flush*, then the log begins anew
 //! ```
 //! Raft decides that a follower needs one and is told how it went; its own snapshot message never travels. The position sent is that of the
 //! view, which is at or after the one Raft asked for.
 //!
-//! The sending half is here, the receiving one in `arrivals`.
+//! Before cluster version 10, `Begin` and `Piece` take the places of the first two, one call at a time. `snapshot_sender` has the sending half, and
+//! `arrivals` the receiving one.
 //!
 //! **A sender that gives up** says so ([`SnapshotMessage::Abort`]), and one that has fallen silent or started anew is given up: the replica is then empty, forgets its log, and
 //! asks its leader for another snapshot (the leader would otherwise never go below what it knows the replica to have had).
@@ -20,26 +21,76 @@
 //! are lost with the object that held them, so it holds still for a full promise afterwards.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use meridian_storage::engine::{Batch, Reader, Space, StorageError};
 use meridian_storage::{Span, mvcc};
 use raft::{ProgressState, SnapshotStatus};
 use serde::{Deserialize, Serialize};
-use tokio::time::Instant;
+use tokio::sync::Semaphore;
 
 use super::codec::{from_bytes, to_bytes};
-use super::context::Context;
 use super::layout;
 use super::loss::replicas_in;
-use super::replica::{Replica, SnapshotOrder};
-use super::worker::{Internal, WorkerSender};
-use crate::api::{NodeId, RangeDescriptor, RangeId, ReplicaId};
-use crate::transport::{Service, TrafficClass};
+use super::replica::Replica;
+use super::snapshot_sender::Outcome;
+use crate::api::{RangeDescriptor, RangeId, ReplicaId};
+use crate::store_usage::SMALL_RANGE_BYTES;
+use crate::transport::BODY_BYTES_MAX;
 
-/// How long one piece may take.
-const PIECE_DEADLINE: Duration = Duration::from_secs(60);
+/// The refusals of a node that receives as many snapshots as it may, and of one without room.
+pub(super) const RECEIVER_BUSY: &str = "this node is receiving other snapshots";
+pub(super) const RECEIVER_FULL: &str = "this node's disk has no room for the range";
+
+/// The first byte of a chunk. Rows follow as postcard, or as an LZ4 block of that with its length in front.
+const PLAIN_ROWS: u8 = 0;
+const COMPRESSED_ROWS: u8 = 1;
+/// A chunk ends with the row that fills it, and no row is larger than a message.
+const CHUNK_BYTES_MAX: usize = 2 * BODY_BYTES_MAX;
+
+pub(super) type Pairs = Vec<(Bytes, Bytes)>;
+
+/// Limits the snapshots that a node sends or receives at once. Small ranges have permits of their own, so that they never wait for large ones.
+#[derive(Debug)]
+pub(crate) struct Permits {
+    large: Arc<Semaphore>,
+    small: Arc<Semaphore>,
+}
+
+impl Permits {
+    pub(super) fn for_sending() -> Self {
+        Permits { large: Arc::new(Semaphore::new(4)), small: Arc::new(Semaphore::new(8)) }
+    }
+
+    pub(super) fn for_receiving() -> Self {
+        Permits { large: Arc::new(Semaphore::new(2)), small: Arc::new(Semaphore::new(16)) }
+    }
+
+    pub(super) fn for_size(&self, bytes: u64) -> Arc<Semaphore> {
+        if bytes > SMALL_RANGE_BYTES { &self.large } else { &self.small }.clone()
+    }
+}
+
+pub(super) fn encode_chunk(space: Space, pairs: &Pairs) -> Bytes {
+    let plain = to_bytes(&(space, pairs));
+    let compressed = lz4_flex::block::compress_prepend_size(&plain);
+    let (kind, body) = if compressed.len() < plain.len() { (COMPRESSED_ROWS, compressed) } else { (PLAIN_ROWS, plain) };
+    [&[kind][..], &body].concat().into()
+}
+
+pub(super) fn decode_chunk(chunk: &[u8]) -> Result<(Space, Pairs), String> {
+    let rows = |bytes: &[u8]| from_bytes(bytes, "snapshot chunk").map_err(|error| error.to_string());
+    match chunk.split_first() {
+        Some((&PLAIN_ROWS, plain)) => rows(plain),
+        Some((&COMPRESSED_ROWS, sized)) => match sized.split_first_chunk().map(|(length, block)| (u32::from_le_bytes(*length), block)) {
+            Some((length, block)) if length as usize <= CHUNK_BYTES_MAX => {
+                rows(&lz4_flex::block::decompress(block, length as usize).map_err(|error| format!("snapshot chunk: {error}"))?)
+            }
+            _ => Err("snapshot chunk: bad length".into()),
+        },
+        _ => Err("snapshot chunk of an unknown kind".into()),
+    }
+}
 
 /// What the sender says.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -69,6 +120,21 @@ pub(crate) enum SnapshotMessage {
         range: RangeId,
         to: ReplicaId,
     },
+    /// `Begin` with the approximate size. This and the next: from cluster version 10.
+    Offer {
+        range: RangeId,
+        to: ReplicaId,
+        term: u64,
+        descriptor: RangeDescriptor,
+        bytes: u64,
+    },
+    /// A piece as opaque bytes, whose first says what they are.
+    Chunk {
+        range: RangeId,
+        to: ReplicaId,
+        number: u64,
+        bytes: Bytes,
+    },
 }
 
 /// What the mark says: the spans to wipe if the snapshot does not come to its end.
@@ -87,89 +153,13 @@ pub(crate) fn feed(crc: &mut crc32fast::Hasher, space: Space, pairs: &[(Bytes, B
     }
 }
 
-/// Streams a snapshot in the background and tells the worker how it went.
-pub(crate) fn start_sending(ctx: &Arc<Context>, order: SnapshotOrder, worker: WorkerSender) {
-    let (task_ctx, range, to) = (ctx.clone(), order.range, order.to);
-    ctx.tasks.spawn(async move {
-        let permit = task_ctx.sending.clone().acquire_owned().await;
-        let sent = match permit {
-            Ok(_permit) => send(&task_ctx, &order).await,
-            Err(_) => Err("the store is stopping".to_string()),
-        };
-        if let Err(why) = &sent {
-            tracing::warn!(%range, to = %order.node, why, "snapshot not delivered");
-        }
-        if sent != Ok(true) {
-            // After a refusal, too: it may have been a lost answer, and then the replica waits and hears of no leader.
-            let _ = call(&task_ctx, order.node, &SnapshotMessage::Abort { range, to }).await;
-        }
-        let _ = worker.internal.send(Internal::SnapshotSent { range, to, ok: sent == Ok(true) });
-    });
-}
-
-/// `false`: it is not wanted there now.
-async fn send(ctx: &Context, order: &SnapshotOrder) -> Result<bool, String> {
-    let engine = ctx.engine.clone();
-    let view = engine.snapshot();
-    let record = layout::read_record(&*view, order.range).map_err(|e| e.to_string())?.ok_or("the replica has gone")?;
-    let applied = layout::read_applied(&*view, order.range).map_err(|e| e.to_string())?;
-    let (range, to) = (order.range, order.to);
-    let begin = SnapshotMessage::Begin { range, to, term: order.term, descriptor: record.descriptor.clone() };
-    if let Err(why) = call(ctx, order.node, &begin).await {
-        // Often so while the other node has yet to apply a split: Raft asks again soon.
-        tracing::debug!(%range, to = %order.node, why, "a snapshot is not taken");
-        return Ok(false);
-    }
-    let data = mvcc::engine_span(&record.descriptor.span);
-    let (mut number, mut crc) = (0, crc32fast::Hasher::new());
-    for (space, (lower, upper)) in [(Space::Data, data.clone()), (Space::Lock, data), (Space::Meta, layout::carried_bounds(range))] {
-        let mut from = lower;
-        loop {
-            let pairs = read_piece(&*view, space, &from, &upper, ctx.config.snapshot_chunk_bytes).map_err(|e| e.to_string())?;
-            let Some((last, _)) = pairs.last() else { break };
-            let mut next = last.to_vec();
-            next.push(0);
-            from = next.into();
-            let bytes: usize = pairs.iter().map(|(key, value)| key.len() + value.len()).sum();
-            let due = Instant::now() + Duration::from_secs_f64(bytes as f64 / ctx.config.snapshot_bytes_per_second as f64);
-            feed(&mut crc, space, &pairs);
-            call(ctx, order.node, &SnapshotMessage::Piece { range, to, number, space, pairs }).await?;
-            number += 1;
-            tokio::time::sleep_until(due).await;
-        }
-    }
-    call(ctx, order.node, &SnapshotMessage::End { range, to, pieces: number, crc: crc.finalize(), applied }).await.map(|()| true)
-}
-
-fn read_piece(view: &dyn Reader, space: Space, from: &[u8], upper: &[u8], limit: usize) -> Result<Vec<(Bytes, Bytes)>, StorageError> {
-    let mut cursor = view.cursor(space, from, upper)?;
-    cursor.seek_to_first();
-    let (mut pairs, mut bytes) = (Vec::new(), 0);
-    while cursor.valid() && bytes < limit {
-        let (key, value) = (cursor.key(), cursor.value());
-        if space != Space::Meta {
-            mvcc::verify(key, value)?;
-        }
-        bytes += key.len() + value.len();
-        pairs.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
-        cursor.next();
-    }
-    cursor.status()?;
-    Ok(pairs)
-}
-
-async fn call(ctx: &Context, node: NodeId, message: &SnapshotMessage) -> Result<(), String> {
-    let body = to_bytes(message).into();
-    let answer = ctx.transport.call(node, TrafficClass::Bulk, Service::Snapshot, body, PIECE_DEADLINE).await;
-    answer.map(drop).map_err(|e| e.to_string())
-}
-
 impl Replica {
     /// The stream to `to` has ended.
-    pub(crate) fn snapshot_sent(&mut self, to: ReplicaId, ok: bool) {
+    pub(crate) fn snapshot_sent(&mut self, to: ReplicaId, outcome: Outcome) {
         self.followers.keep_from = None;
+        self.followers.note_snapshot(to, outcome);
         self.wake();
-        self.raw.report_snapshot(to.0, if ok { SnapshotStatus::Finish } else { SnapshotStatus::Failure });
+        self.raw.report_snapshot(to.0, if outcome == Outcome::Delivered { SnapshotStatus::Finish } else { SnapshotStatus::Failure });
     }
 
     /// A follower asks for a snapshot. If it was keeping up when it was wiped, Raft would take that for an old answer, each time.

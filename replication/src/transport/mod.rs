@@ -1,7 +1,7 @@
 //! The transport seam: what nodes say to each other.
 //!
 //! Messages of one traffic class from one node to another arrive in order or not at all; a class that is full refuses at the
-//! sender. Every envelope carries the sender's clock reading, which the receiver merges or refuses (`meridian_clock`).
+//! sender. Only liveness messages may overtake. Every envelope carries the sender's clock reading, which the receiver merges or refuses (`meridian_clock`).
 
 use std::fmt;
 use std::sync::Arc;
@@ -135,6 +135,10 @@ pub trait Transport: Send + Sync + fmt::Debug {
     /// What keeps this node from others and an operator has to put right: one sentence each.
     fn troubles(&self) -> Vec<String> {
         Vec::new()
+    }
+    /// The runtime on which [`Service::Liveness`] is sent and received, if that has a thread of its own. Its tasks must never block.
+    fn liveness_runtime(&self) -> Option<tokio::runtime::Handle> {
+        None
     }
     /// Sends without waiting. `Ok` is no promise of delivery.
     fn send(&self, to: NodeId, class: TrafficClass, service: Service, body: Bytes) -> Result<(), TransportError>;

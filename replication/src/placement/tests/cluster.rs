@@ -271,7 +271,8 @@ impl Cluster {
         assert_eq!(entrance, Entrance::Founded(founded));
         for id in 1..=RANGES {
             let mut range = super::range_of(&[NodeId(1)]);
-            range.id = RangeId(id);
+            // Ranges of a table: those with system data would get five voters.
+            (range.id, range.span) = (RangeId(id), Span::prefix(vec![0x20, id as u8]));
             self.world.ranges.lock().insert(range.id, (range, NodeId(1)));
         }
         node.registry.publish_first_range(&super::range_of(&[NodeId(1)]));
@@ -396,7 +397,7 @@ async fn leases_follow_their_load_and_come_to_rest() {
     load(1..=12, &[(3, 400)]);
     tokio::time::sleep(Duration::from_secs(12)).await;
     assert!((1..=12).all(|range| at(range) == NodeId(3)), "{:?}", world.ranges.lock());
-    assert!(moves() <= settled + 12 + 8, "each moves once, and some of the others for balance");
+    assert!(moves() <= settled + 12 + 8, "each moves once, and some of the others for balance: {}", moves() - settled);
 
     // And then there are none: leases are balanced by count again.
     world.asked.lock().clear();

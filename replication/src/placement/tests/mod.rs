@@ -1,5 +1,6 @@
 //! Golden scenarios of the allocator, its termination, a cluster of queues over a model of ranges, and one over real stores.
 
+mod balance;
 mod cluster;
 mod stores;
 

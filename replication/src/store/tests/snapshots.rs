@@ -70,3 +70,30 @@ async fn a_mark_that_names_the_keys_of_a_complete_replica_leaves_them() {
     clean_up(&*engine).unwrap();
     assert_eq!(["\x10a", "\x10m", "\x10z"].map(|key| world.get(1, key).is_some()), [false, true, false]);
 }
+
+/// In simulated time, so it counts round trips and not the machine's speed.
+#[tokio::test(start_paused = true)]
+async fn distance_does_not_limit_the_rate_of_a_snapshot() {
+    const MIB: u64 = 16;
+    let mut world = World::new(21);
+    let engine = MemoryEngine::new();
+    Store::initialise(&engine, NodeId(2), CLUSTER).unwrap();
+    world.add(NodeId(2), engine);
+    let mut batch = Batch::new();
+    for row in 0..MIB * 16 {
+        let mut noise = vec![0_u8; 64 << 10];
+        world.rng.fill(&mut noise[..]);
+        mvcc::put_version(&mut batch, format!("\x10{row:04}").as_bytes(), Timestamp::from_raw(1), AttemptId(1), Some(&noise));
+    }
+    world.nodes[&NodeId(1)].engine.apply(&batch).unwrap();
+    for (from, to) in [(1, 2), (2, 1)] {
+        world.network.set_delay(NodeId(from), NodeId(to), 95 * MS, Duration::ZERO);
+    }
+    world.run(Duration::from_secs(1)).await;
+    let (store, began) = (world.store(1).clone(), tokio::time::Instant::now());
+    world.until_done(store.change_replicas(TABLES, Some(NodeId(2)), None)).await.unwrap();
+    let at_the_rate = Duration::from_secs_f64((MIB << 20) as f64 / world.config.snapshot_bytes_per_second as f64);
+    // One piece a round trip would take six seconds.
+    assert!((at_the_rate..at_the_rate + 12 * 190 * MS).contains(&began.elapsed()), "{:?}", began.elapsed());
+    assert!(mvcc::get(&*world.nodes[&NodeId(2)].engine, b"\x100255", Timestamp::MAX).unwrap().is_some());
+}

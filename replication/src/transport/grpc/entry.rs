@@ -17,13 +17,16 @@ use meridian_clock::TaskGroup;
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Semaphore, mpsc};
+use tokio::runtime::Handle;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::time::{Instant, timeout_at};
 use tokio_rustls::server::TlsStream;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::server::Connected;
 
 use super::super::connection_errors::ConnectionErrors;
+use super::liveness_thread::PREAMBLE;
 use super::tls::{Keys, Shown};
 
 /// A connection must have become one within this.
@@ -110,18 +113,32 @@ impl AsyncWrite for Connection {
     }
 }
 
-/// Accepts in `tasks` until `shutdown`. With `keys`, only who shows the certificate of a node comes in.
+pub(super) type Incoming = ReceiverStream<io::Result<Connection>>;
+
+/// What the connections of one listener share.
+struct Acceptor {
+    keys: Option<Arc<Keys>>,
+    troubles: Arc<ConnectionErrors>,
+    older: Older,
+    tasks: TaskGroup,
+    liveness_runtime: Handle,
+    ordinary: mpsc::Sender<io::Result<Connection>>,
+    for_liveness: mpsc::Sender<io::Result<Connection>>,
+}
+
+/// Accepts in `tasks` until `shutdown`. With `keys`, only who shows the certificate of a node comes in. The second stream has the connections for
+/// liveness, which belong to `liveness_runtime`.
 pub(super) fn connections(
     listener: TcpListener,
     keys: Option<Arc<Keys>>,
     troubles: Arc<ConnectionErrors>,
-    tasks: &TaskGroup,
+    (tasks, liveness_runtime): (&TaskGroup, Handle),
     shutdown: CancellationToken,
-) -> ReceiverStream<io::Result<Connection>> {
-    let (ready, connections) = mpsc::channel(1);
+) -> (Incoming, Incoming) {
+    let ((ordinary, connections), (for_liveness, liveness_connections)) = (mpsc::channel(1), mpsc::channel(1));
     let permits = Arc::new(Semaphore::new(HANDSHAKES_MAX));
-    let own_tasks = tasks.clone();
-    let older = Arc::new(Older::default());
+    let acceptor =
+        Arc::new(Acceptor { keys, troubles, older: Older::default(), tasks: tasks.clone(), liveness_runtime, ordinary, for_liveness });
     tasks.spawn(async move {
         loop {
             let Ok(permit) = permits.clone().acquire_owned().await else { return };
@@ -130,32 +147,49 @@ pub(super) fn connections(
                 () = shutdown.cancelled() => return,
                 accepted = listener.accept() => accepted,
             };
-            let (socket, from) = match accepted {
-                Ok(accepted) => accepted,
+            match accepted {
+                Ok((socket, from)) => _ = acceptor.tasks.spawn(acceptor.clone().dispatch(socket, from, permit)),
                 Err(error) => {
                     tracing::warn!("accepting a connection of another node: {error}");
                     tokio::time::sleep(ACCEPT_PAUSE).await;
-                    continue;
                 }
-            };
-            let (ready, keys, troubles, older) = (ready.clone(), keys.clone(), troubles.clone(), older.clone());
-            own_tasks.spawn(async move {
-                match tokio::time::timeout(HANDSHAKE_LIMIT, admit(socket, keys)).await {
-                    Ok(Ok((connection, shown))) => {
-                        if shown == Shown::OlderNode {
-                            older.warn_of(from.ip());
-                        }
-                        _ = ready.send(Ok(connection)).await;
-                    }
-                    Ok(Err(Refusal::Unfit(why))) => troubles.note(&from.ip().to_string(), &why),
-                    Ok(Err(Refusal::Gone)) => {}
-                    Err(_) => tracing::debug!(%from, "a connection said nothing for {HANDSHAKE_LIMIT:?}"),
-                }
-                drop(permit);
-            });
+            }
         }
     });
-    ReceiverStream::new(connections)
+    (ReceiverStream::new(connections), ReceiverStream::new(liveness_connections))
+}
+
+impl Acceptor {
+    /// Continues on the runtime that the connection's first byte asks for.
+    async fn dispatch(self: Arc<Self>, mut socket: TcpStream, from: SocketAddr, permit: OwnedSemaphorePermit) {
+        let (deadline, mut first) = (Instant::now() + HANDSHAKE_LIMIT, [0]);
+        let is_for_liveness = matches!(timeout_at(deadline, socket.peek(&mut first)).await, Ok(Ok(1))) && first == [PREAMBLE];
+        if !is_for_liveness {
+            return self.handshake(socket, from, deadline, &self.ordinary).await;
+        }
+        let Ok(socket) = socket.read_u8().await.and_then(|_| socket.into_std()) else { return };
+        let (acceptor, _entered) = (self.clone(), self.liveness_runtime.enter());
+        self.tasks.spawn(async move {
+            if let Ok(socket) = TcpStream::from_std(socket) {
+                acceptor.handshake(socket, from, deadline, &acceptor.for_liveness).await;
+            }
+            drop(permit);
+        });
+    }
+
+    async fn handshake(&self, socket: TcpStream, from: SocketAddr, deadline: Instant, ready: &mpsc::Sender<io::Result<Connection>>) {
+        match timeout_at(deadline, admit(socket, self.keys.clone())).await {
+            Ok(Ok((connection, shown))) => {
+                if shown == Shown::OlderNode {
+                    self.older.warn_of(from.ip());
+                }
+                _ = ready.send(Ok(connection)).await;
+            }
+            Ok(Err(Refusal::Unfit(why))) => self.troubles.note(&from.ip().to_string(), &why),
+            Ok(Err(Refusal::Gone)) => {}
+            Err(_) => tracing::debug!(%from, "a connection said nothing for {HANDSHAKE_LIMIT:?}"),
+        }
+    }
 }
 
 enum Refusal {

@@ -32,7 +32,7 @@ use super::super::{BODY_BYTES_MAX, Service, TrafficClass, TransportError};
 use super::hello::Hello;
 use super::wire::proto::transport_client::TransportClient;
 use super::wire::{self, Envelope, FRAME_OVERHEAD, Frame, Kind, Outgoing, QueueReceiver, QueueSender};
-use super::{Core, GrpcError, entry};
+use super::{Core, GrpcError, entry, liveness_thread};
 use crate::api::NodeId;
 
 /// The first pause before dialling again, and the longest.
@@ -57,11 +57,20 @@ const DIALLING: u8 = 0;
 const UP: u8 = 1;
 const DOWN: u8 = 2;
 
+/// What a stream carries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Purpose {
+    Class(TrafficClass),
+    /// Liveness messages alone, on the liveness thread. To the peer it is a stream of the control class.
+    Liveness,
+}
+
 /// One outgoing stream.
 #[derive(Debug)]
 pub(super) struct Link {
     peer: NodeId,
     class: TrafficClass,
+    purpose: Purpose,
     queue: QueueSender,
     pending: Arc<Pending>,
     state: AtomicU8,
@@ -75,11 +84,16 @@ pub(super) struct Link {
 
 impl Link {
     /// A link whose task dials at once.
-    pub fn open(core: &Arc<Core>, peer: NodeId, class: TrafficClass, address: Arc<str>) -> Arc<Self> {
+    pub fn open(core: &Arc<Core>, peer: NodeId, purpose: Purpose, address: Arc<str>) -> Arc<Self> {
+        let (class, _entered) = match purpose {
+            Purpose::Class(class) => (class, core.main_runtime.enter()),
+            Purpose::Liveness => (TrafficClass::Control, core.liveness_runtime.enter()),
+        };
         let (queue, receiver) = wire::queue(core.limits.queue_envelopes, core.limits.queue_bytes);
         let link = Arc::new(Link {
             peer,
             class,
+            purpose,
             queue,
             pending: Arc::default(),
             state: AtomicU8::new(DIALLING),
@@ -90,6 +104,10 @@ impl Link {
         let task = LinkTask { core: core.clone(), link: link.clone(), address, queue: receiver };
         core.inbox.tasks().spawn(task.run());
         link
+    }
+
+    pub fn is_up(&self) -> bool {
+        self.state.load(SeqCst) == UP
     }
 
     fn offer(&self, envelope: Envelope) -> Result<(), TransportError> {
@@ -179,7 +197,7 @@ impl LinkTask {
 
     async fn dial(&self, outbound: mpsc::Receiver<Frame>) -> Result<(Hello, Streaming<Frame>), GrpcError> {
         let party = format!("{} at {}", self.link.peer, self.address);
-        let channel = connect(&self.core, &self.address).await.inspect_err(|error| {
+        let channel = connect(&self.core, &self.address, self.link.purpose).await.inspect_err(|error| {
             self.core.trouble(&party, &error.to_string());
         })?;
         let mut request = Request::new(ReceiverStream::new(outbound));
@@ -272,7 +290,7 @@ pub(super) fn client(channel: Channel) -> TransportClient<Channel> {
 }
 
 /// Connects to the first IP address of `address` (`host:port`) that answers.
-pub(super) async fn connect(core: &Core, address: &str) -> Result<Channel, GrpcError> {
+pub(super) async fn connect(core: &Core, address: &str, purpose: Purpose) -> Result<Channel, GrpcError> {
     let invalid = || GrpcError::Address(address.into());
     let (host, _) = address.rsplit_once(':').ok_or_else(invalid)?;
     let targets = core.resolver.resolve(address).await.map_err(GrpcError::Tonic)?;
@@ -280,7 +298,10 @@ pub(super) async fn connect(core: &Core, address: &str) -> Result<Channel, GrpcE
         if position > 0 {
             tokio::time::sleep(NEXT_ADDRESS_DELAY * position).await;
         }
-        endpoint(core, host.trim_matches(['[', ']']), target)?.connect().await.map_err(GrpcError::transport)
+        let endpoint = endpoint(core, host.trim_matches(['[', ']']), target)?;
+        let channel =
+            if purpose == Purpose::Liveness { liveness_thread::connect(&endpoint, target).await } else { endpoint.connect().await };
+        channel.map_err(GrpcError::transport)
     };
     let mut attempts: FuturesUnordered<_> = (0..).zip(targets).map(attempt).collect();
     let mut failure = None;

@@ -2,7 +2,8 @@
 //!
 //! A node opens one stream to each node that it talks to and each traffic class, on first use and on a connection of its own, so that bulk
 //! does not fill the socket that heartbeats need. Its messages and requests go out there, the answers come back there; what the other
-//! node begins comes on the other node's streams. Envelopes that are ready together travel in one frame.
+//! node begins comes on the other node's streams. Envelopes that are ready together travel in one frame. Liveness messages have a
+//! further stream, and a thread of their own (`liveness_thread`).
 //!
 //! What is promised: order within a stream; queues bounded in number and bytes, `Full` beyond; a call that was certainly not sent ends in
 //! `Unreachable`, one that may have been executed in `NoAnswer`, at the latest at its deadline.
@@ -13,6 +14,7 @@
 mod entry;
 mod hello;
 mod link;
+mod liveness_thread;
 mod resolver;
 mod server;
 #[cfg(test)]
@@ -30,9 +32,10 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use meridian_clock::{Clock, Entropy, TaskGroup};
-use meridian_storage::ActiveVersion;
+use meridian_storage::{ActiveVersion, Version};
 use parking_lot::{Mutex, RwLock};
 use tokio::net::TcpListener;
+use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tonic::Request;
@@ -43,7 +46,7 @@ use super::inbox::{Inbox, Pending, TransportCounters};
 use super::{BODY_BYTES_MAX, Handler, LatencyMatrix, NOBODY, Service, TrafficClass, Transport, TransportError};
 use crate::api::NodeId;
 use hello::{Hello, Speaks};
-use link::Link;
+use link::{Link, Purpose};
 use resolver::Resolver;
 use tls::Keys;
 pub use tls::provider;
@@ -153,7 +156,9 @@ struct Core {
     unreached: ConnectionErrors,
     turned_away: Arc<ConnectionErrors>,
     shutdown: CancellationToken,
-    links: RwLock<BTreeMap<(NodeId, TrafficClass), Arc<Link>>>,
+    main_runtime: Handle,
+    liveness_runtime: Handle,
+    links: RwLock<BTreeMap<(NodeId, Purpose), Arc<Link>>>,
     blocked: RwLock<Blocked>,
 }
 
@@ -164,6 +169,18 @@ struct Blocked {
 }
 
 impl Core {
+    async fn serve(self: Arc<Self>, incoming: entry::Incoming) {
+        let router = Server::builder()
+            .http2_keepalive_interval(Some(link::KEEPALIVE_INTERVAL))
+            .http2_keepalive_timeout(Some(link::KEEPALIVE_TIMEOUT))
+            .initial_stream_window_size(link::STREAM_WINDOW)
+            .initial_connection_window_size(link::CONNECTION_WINDOW)
+            .add_service(server::service(&self));
+        if let Err(error) = router.serve_with_incoming_shutdown(incoming, self.shutdown.clone().cancelled_owned()).await {
+            tracing::error!("the node-to-node server ended: {}", GrpcError::transport(error));
+        }
+    }
+
     fn local(&self) -> NodeId {
         self.node.get().copied().unwrap_or(NOBODY)
     }
@@ -227,6 +244,8 @@ impl GrpcTransport {
         };
         let listener = TcpListener::bind(config.listen).await.map_err(|e| GrpcError::Listen(config.listen, e))?;
         let address = listener.local_addr().map_err(|e| GrpcError::Listen(config.listen, e))?;
+        let shutdown = CancellationToken::new();
+        let liveness_runtime = liveness_thread::start(shutdown.clone()).await.map_err(|e| GrpcError::Listen(config.listen, e))?;
         let core = Arc::new(Core {
             inbox: Arc::new(Inbox::new(clock, tasks.clone(), config.version)),
             node: OnceLock::new(),
@@ -240,23 +259,20 @@ impl GrpcTransport {
             gc_ttl: config.gc_ttl,
             unreached: ConnectionErrors::default(),
             turned_away: Arc::default(),
-            shutdown: CancellationToken::new(),
+            shutdown,
+            main_runtime: Handle::current(),
+            liveness_runtime,
             links: RwLock::default(),
             blocked: RwLock::default(),
         });
-        let router = Server::builder()
-            .http2_keepalive_interval(Some(link::KEEPALIVE_INTERVAL))
-            .http2_keepalive_timeout(Some(link::KEEPALIVE_TIMEOUT))
-            .initial_stream_window_size(link::STREAM_WINDOW)
-            .initial_connection_window_size(link::CONNECTION_WINDOW)
-            .add_service(server::service(&core));
-        let incoming = entry::connections(listener, core.keys.clone(), core.turned_away.clone(), &tasks, core.shutdown.clone());
-        let shutdown = core.shutdown.clone();
-        let server = tasks.spawn(async move {
-            if let Err(error) = router.serve_with_incoming_shutdown(incoming, shutdown.cancelled_owned()).await {
-                tracing::error!("the node-to-node server ended: {}", GrpcError::transport(error));
-            }
-        });
+        let runtimes = (&tasks, core.liveness_runtime.clone());
+        let (incoming, for_liveness) =
+            entry::connections(listener, core.keys.clone(), core.turned_away.clone(), runtimes, core.shutdown.clone());
+        let server = tasks.spawn(core.clone().serve(incoming));
+        {
+            let _entered = core.liveness_runtime.enter();
+            tasks.spawn(core.clone().serve(for_liveness));
+        }
         let (own_messages, mut own) = mpsc::channel::<(Service, Bytes)>(core.limits.queue_envelopes);
         let own_core = core.clone();
         tasks.spawn(async move {
@@ -323,16 +339,26 @@ impl GrpcTransport {
         }
     }
 
-    fn link(&self, to: NodeId, class: TrafficClass) -> Result<Arc<Link>, TransportError> {
+    /// The link for a one-way message. While the link for liveness is not up, that of the class stands in, so that no promise lapses meanwhile.
+    fn link_for(&self, to: NodeId, class: TrafficClass, service: Service) -> Result<Arc<Link>, TransportError> {
+        let has_own_link =
+            (class, service) == (TrafficClass::Control, Service::Liveness) && self.core.inbox.version.allows(Version::LARGE_CLUSTERS);
+        if has_own_link && let Some(link) = self.link(to, Purpose::Liveness).ok().filter(|link| link.is_up()) {
+            return Ok(link);
+        }
+        self.link(to, Purpose::Class(class))
+    }
+
+    fn link(&self, to: NodeId, purpose: Purpose) -> Result<Arc<Link>, TransportError> {
         if self.core.shutdown.is_cancelled() || self.core.local() == NOBODY {
             return Err(TransportError::Unreachable(to));
         }
-        if let Some(link) = self.core.links.read().get(&(to, class)) {
+        if let Some(link) = self.core.links.read().get(&(to, purpose)) {
             return Ok(link.clone());
         }
         let address = self.peers.read().get(&to).cloned().ok_or(TransportError::Unreachable(to))?;
         let mut links = self.core.links.write();
-        Ok(links.entry((to, class)).or_insert_with(|| Link::open(&self.core, to, class, address)).clone())
+        Ok(links.entry((to, purpose)).or_insert_with(|| Link::open(&self.core, to, purpose, address)).clone())
     }
 
     async fn call_itself(&self, service: Service, body: Bytes, deadline: Duration) -> Result<Bytes, TransportError> {
@@ -344,7 +370,7 @@ impl GrpcTransport {
     }
 
     async fn dial_and_call(&self, address: &str, service: Service, body: Bytes) -> Result<Bytes, TransportError> {
-        let channel = link::connect(&self.core, address).await.map_err(|error| {
+        let channel = link::connect(&self.core, address, Purpose::Class(TrafficClass::Control)).await.map_err(|error| {
             tracing::debug!(address, "not connected: {error}");
             match self.core.trouble(address, &error.to_string()) {
                 Some(why) => TransportError::Refused(NOBODY, why),
@@ -416,6 +442,10 @@ impl Transport for GrpcTransport {
         self.end_streams(node);
     }
 
+    fn liveness_runtime(&self) -> Option<Handle> {
+        Some(self.core.liveness_runtime.clone())
+    }
+
     fn clock_refused(&self, from: NodeId) -> bool {
         self.core.inbox.refused_lately(from)
     }
@@ -427,7 +457,7 @@ impl Transport for GrpcTransport {
         if to == self.core.local() && to != NOBODY {
             return self.counted(self.own_messages.try_send((service, body)).map_err(|_| TransportError::Full(to)));
         }
-        let link = self.link(to, class)?;
+        let link = self.link_for(to, class, service)?;
         // What is sent while blocked vanishes, even if the block ends before the writer comes to it.
         if self.core.outgoing_blocked(to) { Ok(()) } else { self.counted(link.send(service, body)) }
     }
@@ -447,7 +477,7 @@ impl Transport for GrpcTransport {
         if to == self.core.local() && to != NOBODY {
             return self.counted(self.call_itself(service, body, deadline).await);
         }
-        let link = self.link(to, class)?;
+        let link = self.link(to, Purpose::Class(class))?;
         self.counted(link.call(service, body, deadline).await)
     }
 

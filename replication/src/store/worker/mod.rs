@@ -8,7 +8,12 @@
 //! Two queues lead to a worker. The bounded one takes what others want; when it is full, proposals are refused and packets dropped (Raft
 //! sends again). The other takes the consequences of the worker's own doing, which are bounded by that, and is served first.
 //!
+//! A round is bounded. Ticks, news of peers and the cutting of logs concern many replicas at once, so they wait in a backlog and take several rounds
+//! (`backlog`, [`super::pacing`]).
+//!
 //! A replica that panics (raft-rs asserts its invariants) or whose state does not decode is stopped; the others go on.
+
+mod backlog;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -19,8 +24,9 @@ use meridian_storage::engine::{Batch, Space, StorageError};
 use meridian_storage::{Key, mvcc};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::MissedTickBehavior;
+use tokio::time::Instant;
 
+use self::backlog::Backlog;
 use super::codec::{self, Packet, PacketBody};
 use super::context::{Context, LARGE_BATCH, on_disk};
 use super::layout;
@@ -28,6 +34,7 @@ use super::membership::Change;
 use super::merge::{MERGED, Stage, Step, outlived};
 use super::replica::{Born, Effects, Replica};
 use super::snapshot;
+use super::snapshot_sender::{self, Outcome};
 use crate::api::{
     AdminError, Applied, NodeId, NotLeaseholder, ProposeError, RangeDescriptor, RangeId, RangeReplica as _, ReplicaId, RequestId, Term,
 };
@@ -36,8 +43,6 @@ use crate::transport::{Service, TrafficClass};
 
 /// Requests and packet lots that may wait for one worker.
 pub(crate) const QUEUE: usize = 8192;
-/// Messages taken in one round.
-const ROUND: usize = 512;
 /// How often a round with proposals lets others go first.
 const GATHERING: usize = 3;
 /// How long after a removal that failed the next is tried.
@@ -100,6 +105,8 @@ pub(crate) enum Request {
     },
     /// Something is evaluated that may not end in a proposal: if the range is quiet, it must find its way back into the feed.
     Stir,
+    /// A request waits for a valid lease.
+    Leader,
 }
 
 /// Decides how much of the disk's reserve a proposal may use.
@@ -137,7 +144,7 @@ impl Request {
             | Request::CaughtUp { done, .. } => drop(done.send(Err(error.into()))),
             Request::Checksum { done, .. } => drop(done.send(Err(error.into()))),
             Request::Traced { request, .. } => request.refuse(range),
-            Request::Diverged { .. } | Request::Stir => {}
+            Request::Diverged { .. } | Request::Stir | Request::Leader => {}
         }
     }
 }
@@ -153,10 +160,14 @@ pub(crate) enum Internal {
     Born(Born),
     Peer(NodeId, PeerEvent),
     Flushed(Vec<(RangeId, u64)>),
+    /// Time has passed: memory of quiet replicas may be freed.
+    Tidy,
+    /// The snapshot for this replica is being sent, or waits for others to end.
+    SnapshotProgress(RangeId, ReplicaId),
     SnapshotSent {
         range: RangeId,
         to: ReplicaId,
-        ok: bool,
+        outcome: Outcome,
     },
     SnapshotBegins {
         range: RangeId,
@@ -220,7 +231,8 @@ pub(crate) type Persists = Vec<(RangeId, u64, u64)>;
 
 pub(crate) struct Worker {
     ctx: Arc<Context>,
-    replicas: BTreeMap<RangeId, Replica>,
+    /// Boxed, since the nodes of the tree are half empty.
+    replicas: BTreeMap<RangeId, Box<Replica>>,
     requests: mpsc::Receiver<WorkerMessage>,
     internal: mpsc::UnboundedReceiver<Internal>,
     me: WorkerSender,
@@ -228,6 +240,9 @@ pub(crate) struct Worker {
     awake: BTreeSet<RangeId>,
     /// Replicas touched in this round.
     touched: BTreeSet<RangeId>,
+    /// Messages, packets and events in this round.
+    steps: usize,
+    backlog: Backlog,
     fx: Effects,
     /// Log batches that a full disk refused, oldest first: nothing is submitted past them.
     held: VecDeque<(Batch, Persists)>,
@@ -283,6 +298,8 @@ impl Worker {
             me,
             awake: BTreeSet::new(),
             touched: BTreeSet::new(),
+            steps: 0,
+            backlog: Backlog::default(),
             fx: Effects::default(),
             held: VecDeque::new(),
             submitted: false,
@@ -298,7 +315,7 @@ impl Worker {
         let handle = self.ctx.map.read().get(range).cloned();
         let mut loaded = Replica::load(self.ctx.clone(), range, replica, handle, &mut self.fx)?;
         loaded.start_campaign_if_alone();
-        self.replicas.insert(range, loaded);
+        self.replicas.insert(range, Box::new(loaded));
         self.touched.insert(range);
         Ok(())
     }
@@ -306,8 +323,7 @@ impl Worker {
     /// Works until the store is gone, or until another task takes the worker over.
     pub(crate) async fn run(mut self: Box<Self>) {
         let (log_writer, syncing) = (self.ctx.log_writer.clone(), self.me.syncing.clone());
-        let mut ticks = tokio::time::interval(self.ctx.config.tick);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut next_tick = std::pin::pin!(tokio::time::sleep_until(Instant::now()));
         self.finish_round();
         loop {
             // The last step of a round, since it may take as long as a sync of a quick disk: appends to followers are on their way by now.
@@ -318,7 +334,10 @@ impl Worker {
                 let Some(worker) = syncing.take() else { return };
                 self = worker;
             }
-            let ticking = !self.awake.is_empty() || !self.held.is_empty();
+            let (ticking, has_backlog) = (self.needs_ticks(), self.has_backlog());
+            if has_backlog || self.backlog.behind_since.is_some() {
+                tokio::task::yield_now().await;
+            }
             tokio::select! {
                 biased;
                 () = tokio::task::consume_budget(), if !self.heard.is_empty() => {
@@ -332,11 +351,20 @@ impl Worker {
                     Some(message) => self.on_message(message),
                     None => return,
                 },
-                _ = ticks.tick(), if ticking => self.on_tick(),
+                () = std::future::ready(()), if has_backlog => {}
+                () = &mut next_tick, if ticking => {}
             }
+            let began = Instant::now();
             self.take_more();
+            if ticking && self.begin_tick(next_tick.deadline(), began) {
+                next_tick.as_mut().reset(began + self.ctx.config.tick);
+            }
             self.gather().await;
+            let is_behind = self.is_round_full();
+            self.work_off_backlog();
+            self.ctx.processor.run(std::mem::take(&mut self.steps)).await;
             self.finish_round();
+            self.note_lag(began, is_behind);
         }
     }
 
@@ -354,7 +382,7 @@ impl Worker {
     }
 
     fn take_more(&mut self) {
-        for _ in 0..ROUND {
+        while !self.is_round_full() {
             if let Ok(message) = self.internal.try_recv() {
                 self.on_internal(message);
             } else if let Ok(message) = self.requests.try_recv() {
@@ -379,9 +407,11 @@ impl Worker {
     fn on_message(&mut self, message: WorkerMessage) {
         match message {
             WorkerMessage::Request { range, request } => {
+                self.steps += 1;
+                self.deliver_peer_events(range);
                 if let Request::Propose { is_urgent, .. } = request {
                     // With followers, gathering saves messages too. Without, it only saves a sync, and not even that for a single client.
-                    let is_alone = self.replicas.get(&range).is_some_and(Replica::is_alone);
+                    let is_alone = self.replicas.get(&range).is_some_and(|replica| replica.is_alone());
                     self.is_urgent |= is_alone && is_urgent;
                     self.proposed |= !(is_alone && active_clients::is_single());
                 }
@@ -392,6 +422,7 @@ impl Worker {
                 }
             }
             WorkerMessage::Packets { from, packets } => {
+                self.steps += packets.len();
                 for packet in packets {
                     self.on_packet(from, packet);
                 }
@@ -425,7 +456,7 @@ impl Worker {
                 Err(error) => return tracing::error!(%range, %error, "tombstone unreadable"),
             }
             match Replica::load(self.ctx.clone(), range, packet.to, None, &mut self.fx) {
-                Ok(replica) => drop(self.replicas.insert(range, replica)),
+                Ok(replica) => drop(self.replicas.insert(range, Box::new(replica))),
                 Err(error) => return tracing::error!(%range, %error, "replica could not be made"),
             }
         }
@@ -433,6 +464,7 @@ impl Worker {
     }
 
     fn on_internal(&mut self, message: Internal) {
+        self.steps += 1;
         match message {
             Internal::Gone(range, least) => self.remove(range, least),
             Internal::Persisted { persists, result } => match result {
@@ -453,18 +485,11 @@ impl Worker {
                 }
             },
             Internal::Born(born) => self.on_born(born),
-            Internal::Peer(node, event) => {
-                let ranges: Vec<RangeId> = self.replicas.keys().copied().collect();
-                for range in ranges {
-                    self.with(range, |replica, fx| replica.on_peer(node, event, fx));
-                }
-            }
-            Internal::Flushed(applied) => {
-                for (range, index) in applied {
-                    self.with(range, |replica, fx| replica.truncate(index, fx));
-                }
-            }
-            Internal::SnapshotSent { range, to, ok } => self.with(range, |replica, _| replica.snapshot_sent(to, ok)),
+            Internal::Peer(node, event) => self.queue_peer_event(node, event),
+            Internal::Flushed(applied) => self.queue_truncations(applied),
+            Internal::Tidy => self.shrink_quiet_replicas(),
+            Internal::SnapshotProgress(range, to) => self.with(range, |replica, _| replica.followers.note_progress(to)),
+            Internal::SnapshotSent { range, to, outcome } => self.with(range, |replica, _| replica.snapshot_sent(to, outcome)),
             Internal::SnapshotBegins { range, replica, term, descriptor, done } => {
                 let room = self.prepare_for_snapshot(range, replica, term, *descriptor);
                 let _ = done.send(room);
@@ -501,7 +526,7 @@ impl Worker {
                     replica.keep_binding(&empty);
                     empty.leader_or_favourite()
                 });
-                self.replicas.insert(range, replica);
+                self.replicas.insert(range, Box::new(replica));
                 self.with(range, |replica, fx| match leader {
                     _ if born.leads => replica.lead_after_split(),
                     // It has been told to wait (see `Replica::step`).
@@ -539,8 +564,8 @@ impl Worker {
         let (replaced, outlived) = {
             let mut map = self.ctx.map.write();
             let known = map.get(range);
-            let waits_for_flush =
-                known.is_some_and(|handle| handle.replica_id() == replica) && self.replicas.get(&range).is_none_or(Replica::is_empty);
+            let waits_for_flush = known.is_some_and(|handle| handle.replica_id() == replica)
+                && self.replicas.get(&range).is_none_or(|replica| replica.is_empty());
             if waits_for_flush {
                 return None;
             }
@@ -566,7 +591,7 @@ impl Worker {
         match Replica::load(self.ctx.clone(), range, id, handle, &mut self.fx) {
             Ok(mut replica) => {
                 replica.hold_after_loss();
-                self.replicas.insert(range, replica);
+                self.replicas.insert(range, Box::new(replica));
                 self.touched.insert(range);
             }
             Err(error) => {
@@ -575,13 +600,6 @@ impl Worker {
             }
         }
         self.ctx.arrivals.forget(range);
-    }
-
-    fn on_tick(&mut self) {
-        self.retry_held();
-        for range in std::mem::take(&mut self.awake) {
-            self.with(range, |replica, fx| replica.tick(fx));
-        }
     }
 
     /// Lets every replica touched work off what is ready, then carries out what came of it.
@@ -603,7 +621,7 @@ impl Worker {
             send_packets(&self.ctx, node, packets);
         }
         for order in std::mem::take(&mut self.fx.snapshots) {
-            snapshot::start_sending(&self.ctx, order, self.me.clone());
+            snapshot_sender::start(&self.ctx, order, self.me.clone());
         }
         if !self.fx.born.is_empty() {
             self.ctx.tasks.spawn(take_up(self.ctx.clone(), std::mem::take(&mut self.fx.born)));
@@ -722,10 +740,13 @@ pub(crate) fn send_packets(ctx: &Context, node: NodeId, packets: Vec<Packet>) {
 /// The right half of a split begins its log only once the split itself is durable. Log and applied state become durable at different moments: without the
 /// flush a crash could leave the right half with acknowledged entries but without the state under them, and its log would be begun anew.
 async fn take_up(ctx: Arc<Context>, born: Vec<Born>) {
+    let began = Instant::now();
     while let Err(error) = ctx.flush().await {
         tracing::warn!(%error, "flush after a split failed: the right half waits");
         tokio::time::sleep(FLUSH_RETRY).await;
     }
+    // The other replicas of the right half wait for this one.
+    ctx.lags.note(ctx.node, began.elapsed());
     for born in born {
         let worker = ctx.worker(born.handle.range_id()).clone();
         let _ = worker.internal.send(Internal::Born(born));

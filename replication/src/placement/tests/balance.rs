@@ -1,0 +1,153 @@
+//! Balance by bytes, free space and tables, on a model of a whole cluster.
+
+use std::collections::BTreeMap;
+
+use meridian_storage::Span;
+use meridian_storage::engine::DiskSpace;
+use proptest::prelude::*;
+
+use super::{apply, candidate, range_of};
+use crate::allocator::balance::{Footprint, Stores};
+use crate::allocator::demand::Demand;
+use crate::allocator::{Candidate, ClusterView, Policy, decide, system_voters};
+use crate::api::{NodeId, RangeDescriptor};
+use crate::registry::{Duty, Health};
+use crate::span_config::SpanConfig;
+use crate::store_usage::{StoreUsage, table_of};
+
+const MIB: u64 = 1 << 20;
+const RESERVE: u64 = 1024 * MIB;
+
+struct Range {
+    descriptor: RangeDescriptor,
+    lease: NodeId,
+    bytes: u64,
+    demand: Demand,
+}
+
+/// Every range begins on nodes 1 to 3.
+struct Model {
+    nodes: Vec<Candidate>,
+    /// The size of each node's disk beyond its reserve.
+    disks: Vec<u64>,
+    ranges: Vec<Range>,
+}
+
+impl Model {
+    /// `ranges`: the table and the MiB of each.
+    fn new(disks_mib: &[u64], mut ranges: Vec<(u8, u64)>) -> Self {
+        let mut nodes: Vec<Candidate> = (1..=disks_mib.len() as u32).map(candidate).collect();
+        nodes[..3].iter_mut().for_each(|node| node.load.replicas = ranges.len() as u64);
+        nodes[0].load.leases = ranges.len() as u64;
+        ranges.sort_by_key(|(table, _)| *table);
+        let range = |(table, mib): (u8, u64)| {
+            let descriptor = RangeDescriptor { span: Span::prefix(vec![0x10, 0, 0, 1, table]), ..range_of(&[1, 2, 3].map(NodeId)) };
+            Range { descriptor, lease: NodeId(1), bytes: mib * MIB, demand: Demand::default() }
+        };
+        Model { nodes, disks: disks_mib.iter().map(|mib| mib * MIB).collect(), ranges: ranges.into_iter().map(range).collect() }
+    }
+
+    fn on(&self, node: NodeId) -> impl Iterator<Item = &Range> {
+        self.ranges.iter().filter(move |range| range.descriptor.replica_on(node).is_some())
+    }
+
+    fn stores(&self) -> Stores {
+        let usage = |(node, disk): (&Candidate, &u64)| {
+            let free = (disk + RESERVE).saturating_sub(self.on(node.id).map(|range| range.bytes).sum());
+            let replicas = self.on(node.id).map(|range| (&range.descriptor.span.start[..], range.bytes));
+            (node.id, StoreUsage::of(replicas, Some(DiskSpace::new(free, RESERVE))))
+        };
+        Stores::new(self.nodes.iter().zip(&self.disks).map(usage).collect(), &self.nodes)
+    }
+
+    /// Takes steps until none is left.
+    fn settle(&mut self) {
+        for _ in 0..60 {
+            let mut is_moving = false;
+            for at in 0..self.ranges.len() {
+                let (stores, range) = (self.stores(), &mut self.ranges[at]);
+                let footprint = Footprint { bytes: range.bytes, table: table_of(&range.descriptor.span.start) };
+                let cluster = ClusterView { nodes: &self.nodes, stores: &stores, policy: &Policy::default(), us: range.lease };
+                let action = decide(&range.descriptor, footprint, &SpanConfig::default(), Some(&range.demand), cluster).action;
+                is_moving |= apply(action, &mut range.descriptor, &mut range.lease, &mut self.nodes);
+            }
+            if !is_moving {
+                return;
+            }
+        }
+        panic!("placement does not come to rest");
+    }
+
+    fn sums(&self, of: impl Fn(&Range) -> u64) -> Vec<u64> {
+        self.nodes.iter().map(|node| self.on(node.id).map(&of).sum()).collect()
+    }
+}
+
+fn is_even(values: &[u64], percent: u64) -> bool {
+    values.iter().all(|value| value * values.len() as u64 * 100 <= values.iter().sum::<u64>() * percent)
+}
+
+#[test]
+fn each_table_is_spread() {
+    let mut model = Model::new(&[1 << 20; 6], [vec![(1, 0); 60], vec![(2, 0); 60]].concat());
+    model.settle();
+    let of_first = model.sums(|range| (range.descriptor.span.start[4] == 1).into());
+    assert!(is_even(&of_first, 115) && is_even(&model.sums(|_| 1), 110), "{of_first:?}");
+}
+
+#[test]
+fn bytes_are_spread_also_over_tables_of_one_range() {
+    let mut model = Model::new(&[1 << 20; 6], (0..120).map(|table| (table, if table >= 90 { 400 } else { 0 })).collect());
+    model.settle();
+    let bytes = model.sums(|range| range.bytes);
+    assert!(is_even(&bytes, 115), "{bytes:?}");
+}
+
+#[test]
+fn a_full_node_gets_nothing_and_a_small_disk_gets_less() {
+    let mut model = Model::new(&[100_000, 100_000, 100_000, 0, 5_000], vec![(1, 200); 60]);
+    model.settle();
+    let mib = model.sums(|range| range.bytes / MIB);
+    assert!(mib[3] == 0 && (1_000..=4_000).contains(&mib[4]), "{mib:?}");
+}
+
+#[test]
+fn replicas_and_leases_leave_a_node_that_fills_up_even_if_its_clients_use_them() {
+    let mut model = Model::new(&[4_100, 100_000, 100_000, 100_000], vec![(1, 200); 20]);
+    model.ranges.iter_mut().for_each(|range| range.demand = Demand(BTreeMap::from([(NodeId(1), 5_000)])));
+    model.settle();
+    let held = model.sums(|range| range.bytes)[0];
+    assert!(held + RESERVE / 2 < model.disks[0] && held > model.disks[0] / 2, "{} MiB", held / MIB);
+
+    let mut three = Model::new(&[4_100, 100_000, 100_000], vec![(1, 200); 20]);
+    three.settle();
+    assert_eq!(three.nodes[0].load.leases, 0, "the replicas have nowhere to go");
+}
+
+#[test]
+fn system_ranges_follow_the_safest_table_as_far_as_nodes_allow() {
+    let voters = |nodes: u32, most: usize| system_voters(&(1..=nodes).map(candidate).collect::<Vec<_>>(), &Policy::default(), most);
+    assert_eq!([(3, 0), (4, 5), (5, 0), (9, 3), (6, 7), (9, 7)].map(|(nodes, most)| voters(nodes, most)), [3, 3, 5, 5, 5, 7]);
+    let mut five: Vec<Candidate> = (1..=5).map(candidate).collect();
+    (five[0].health, five[1].duty) = (Health::Suspect, Duty::Drained);
+    assert_eq!(system_voters(&five, &Policy::default(), 0), 5, "both may be back");
+    five[1].duty = Duty::Leaving;
+    assert_eq!(system_voters(&five, &Policy::default(), 0), 3);
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(48))]
+
+    /// Bytes, free space, tables and the load of clients never move a range back and forth.
+    #[test]
+    fn placement_comes_to_rest(
+        disks in proptest::collection::vec(prop_oneof![Just(0), 2_000..8_000_u64, Just(100_000)], 4..7),
+        ranges in proptest::collection::vec((0..4_u8, prop_oneof![Just(0), 0..500_u64], 0..12_u32), 1..40),
+    ) {
+        let mut model = Model::new(&disks, ranges.iter().map(|(table, mib, _)| (*table, *mib)).collect());
+        for (range, (_, _, gateway)) in model.ranges.iter_mut().zip(&ranges).filter(|(_, (.., gateway))| (1..=4).contains(gateway)) {
+            range.demand.0.insert(NodeId(*gateway), 2_000);
+        }
+        model.settle();
+    }
+}

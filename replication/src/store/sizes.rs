@@ -1,0 +1,103 @@
+//! The sizes of replicas: measures them, sums them up for placement, and splits ranges that are too large.
+//!
+//! The engine estimates a size from its files, so the estimate changes until the last write is flushed. After that a replica is measured rarely.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use meridian_storage::engine::StorageError;
+use meridian_storage::{Key, Span, mvcc};
+use tokio::time::MissedTickBehavior;
+
+use super::context::Context;
+use super::handle::ReplicaHandle;
+use crate::api::RangeReplica as _;
+use crate::store_usage::StoreUsage;
+
+/// A replica without unflushed writes is measured once in this many rounds, since compactions change its size too.
+const ROUNDS_PER_UNCHANGED: u64 = 30;
+
+/// The size of one replica.
+#[derive(Debug, Default)]
+pub(crate) struct Size {
+    bytes: AtomicU64,
+    /// The applied index that is known to be in the engine's files.
+    flushed: AtomicU64,
+    /// The same at the time of the measurement.
+    measured: AtomicU64,
+}
+
+impl Size {
+    pub(super) fn bytes(&self) -> u64 {
+        self.bytes.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn note_flushed(&self, index: u64) {
+        self.flushed.fetch_max(index, Ordering::Relaxed);
+    }
+}
+
+pub(super) fn measure(ctx: &Context, handle: &ReplicaHandle) {
+    let flushed = handle.size.flushed.load(Ordering::Relaxed);
+    match mvcc::stored_bytes(&*ctx.engine, &handle.descriptor().span) {
+        Ok(bytes) => {
+            handle.size.bytes.store(bytes, Ordering::Relaxed);
+            handle.size.measured.store(flushed, Ordering::Relaxed);
+        }
+        Err(error) => tracing::warn!(range = %handle.range_id(), %error, "size of range unknown"),
+    }
+}
+
+/// What the store holds, by the last measurements, and how much more its disk takes.
+pub(super) fn usage(ctx: &Context) -> StoreUsage {
+    let space = ctx.engine.disk_space();
+    let map = ctx.map.read();
+    StoreUsage::of(map.by_key().map(|(start, handle)| (&start[..], handle.size.bytes())), space)
+}
+
+/// Runs for as long as the store does.
+pub(super) async fn run(ctx: Arc<Context>) {
+    let mut ticks = tokio::time::interval(ctx.config.size_interval);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    for round in 0_u64.. {
+        ticks.tick().await;
+        let handles: Vec<_> = ctx.map.read().all().cloned().collect();
+        for handle in handles {
+            let may_have_changed = handle.size.measured.load(Ordering::Relaxed) < handle.applied_index();
+            if may_have_changed || round.wrapping_add(handle.range_id().0).is_multiple_of(ROUNDS_PER_UNCHANGED) {
+                measure(&ctx, &handle);
+                tokio::task::consume_budget().await;
+            }
+            if handle.size.bytes() > 0 && handle.lease().is_ok() {
+                split_if_too_large(&ctx, &handle).await;
+            }
+        }
+    }
+}
+
+async fn split_if_too_large(ctx: &Context, handle: &ReplicaHandle) {
+    let descriptor = handle.descriptor();
+    let (span, limit) = (&descriptor.span, ctx.size_limit(&descriptor.span.start));
+    // The addressing range stays whole: gossip alone must be enough to find it.
+    if span.start.is_empty() || handle.size.bytes() <= limit {
+        return;
+    }
+    match middle_key(ctx, span, limit) {
+        Ok(Some(key)) => {
+            tracing::info!(range = %handle.range_id(), ?key, "range is too large and is split");
+            if let Err(error) = handle.split(key).await {
+                tracing::info!(range = %handle.range_id(), %error, "split by size did not happen");
+            }
+        }
+        Ok(None) => {}
+        Err(error) => tracing::warn!(range = %handle.range_id(), %error, "size of range unknown"),
+    }
+}
+
+/// The key at which a range with more than `most` bytes is best split; `None` if it is not that large or cannot be split.
+fn middle_key(ctx: &Context, span: &Span, most: u64) -> Result<Option<Key>, StorageError> {
+    if mvcc::stored_bytes(&*ctx.engine, span)? <= most {
+        return Ok(None);
+    }
+    mvcc::split_key(&*ctx.engine, span)
+}
