@@ -106,6 +106,7 @@ impl Node {
         on.tasks.spawn(leaseholders.clone().sweep_locks());
         on.tasks.spawn(leaseholders.clone().sweep_intents());
         on.tasks.spawn(leaseholders.clone().run_cache_eviction());
+        on.tasks.spawn(leaseholders.clone().run_mark_eviction());
         let node = Arc::new(Node { gateway, version, broadcast });
         let system = System::new(node.clone());
         on.tasks.spawn(leaseholders.clone().collect_garbage(period, protection.clone(), system.clone()));
@@ -148,6 +149,11 @@ impl Node {
     /// Memory that the row caches of this node take.
     pub fn row_cache_bytes(&self) -> usize {
         self.gateway.router.leaseholders().row_cache_bytes()
+    }
+
+    /// Sets the memory of all timestamp caches, which is a tenth of the row cache's otherwise. The simulator makes it tiny.
+    pub fn limit_timestamp_caches(&self, bytes: usize) {
+        self.gateway.router.leaseholders().limit_timestamp_caches(bytes);
     }
 
     /// Memory that rows in columns take.

@@ -561,6 +561,17 @@ pub enum Envelope {
     GroupRequests { gateway: NodeId, requests: Vec<(RangeId, u64)> },
     /// For the node's `CallHandler`, which makes the answer.
     Call(Vec<u8>),
+    /// A request that may take long, for a node that the sender cannot reach. Answered with [`Relayed`]. From cluster version 10.
+    RelayCall { to: NodeId, body: Vec<u8>, timeout_ms: u64 },
+}
+
+/// The outcome of [`Envelope::RelayCall`].
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum Relayed {
+    Answer(Vec<u8>),
+    /// The request certainly did not arrive.
+    NotDelivered,
+    NoAnswer,
 }
 
 /// C11: how far above the timestamp that it names a one-phase request may commit. A commit that is pushed further takes a second round. A commit whose
@@ -583,6 +594,7 @@ mod tests {
     fn the_release_before_reads_requests_answers_and_records() {
         Shapes::new()
             .with::<Envelope>()
+            .with::<Relayed>()
             .with::<Request>()
             .with::<Result<Response, Refusal>>()
             .with::<Response>()

@@ -1,4 +1,4 @@
-//! Cache eviction: drops unread rows, the least used rows under memory pressure, and column blocks that borrowed memory from rows.
+//! Cache eviction: drops unread rows, the least used rows under memory pressure, column blocks that borrowed memory from rows, and old marks of reads.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,6 +12,10 @@ const EVICTION_INTERVAL: Duration = Duration::from_secs(5);
 const ROUNDS_PER_SWEEP: u64 = 12;
 /// A cache is under pressure when less than its limit divided by this is free.
 const PRESSURE_DIVISOR: usize = 8;
+/// Marks of reads are dropped at the first of these ages. While over half of their budget is used, the next one applies.
+const MARK_AGES_MS: [u64; 6] = [10_000, 3_000, 1_000, 300, 100, 0];
+/// The least pause between two evictions of marks.
+const MARK_EVICTION_PAUSE: Duration = Duration::from_millis(10);
 
 impl Leaseholders {
     /// Runs for ever.
@@ -25,6 +29,33 @@ impl Leaseholders {
             }
             self.evict_columns();
         }
+    }
+
+    /// Keeps the timestamp caches within their budget. Runs for ever.
+    pub(crate) async fn run_mark_eviction(self: Arc<Self>) {
+        let budget = &self.memory.marks;
+        loop {
+            _ = tokio::time::timeout(EVICTION_INTERVAL, budget.pressure.notified()).await;
+            let mut states = if budget.usage().0 == 0 { Vec::new() } else { self.all() };
+            let now = self.clock.now().latest;
+            for age in MARK_AGES_MS {
+                states.retain(|state| {
+                    let tscache = &mut state.lock().tscache;
+                    tscache.expire(now.minus(Duration::from_millis(age)));
+                    tscache.bytes() > 0
+                });
+                let (used, limit) = budget.usage();
+                if used <= limit / 2 {
+                    break;
+                }
+            }
+            drop(states);
+            tokio::time::sleep(MARK_EVICTION_PAUSE).await;
+        }
+    }
+
+    pub(crate) fn limit_timestamp_caches(&self, bytes: usize) {
+        self.memory.marks.set(bytes);
     }
 
     /// Evicts the rows of unread ranges, and under pressure those of the range with the fewest reads per byte.

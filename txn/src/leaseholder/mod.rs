@@ -66,6 +66,7 @@ mod stretch;
 mod tests;
 mod touched;
 mod tscache;
+mod tscache_budget;
 mod wait_timer;
 mod write;
 
@@ -233,6 +234,7 @@ impl Leaseholders {
         let _ = self.closed_lead.set(config.closed_lead);
         self.memory.rows.set(config.row_cache_bytes);
         self.memory.columns.set(config.column_cache_bytes);
+        self.memory.marks.set_for_row_cache(config.row_cache_bytes);
         if !config.unused_caches.is_empty() {
             let _ = self.memory.unused.set(config.unused_caches.clone());
             // A lease may have begun already, though nothing has been served.

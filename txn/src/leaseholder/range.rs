@@ -133,7 +133,8 @@ pub struct RangeState {
 
 impl RangeState {
     /// The state of a lease that begins.
-    pub fn new(replica: Arc<dyn RangeReplica>, term: Term, tscache: TimestampCache, locks: LockTable, cache: Cache) -> Arc<Self> {
+    pub fn new(replica: Arc<dyn RangeReplica>, term: Term, mut tscache: TimestampCache, locks: LockTable, cache: Cache) -> Arc<Self> {
+        tscache.charge_to(cache.mark_budget());
         let descriptor = replica.descriptor();
         let span = descriptor.span.clone();
         Arc::new(RangeState {

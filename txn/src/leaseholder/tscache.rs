@@ -4,19 +4,24 @@
 //! full it becomes the old one. Of the old one only the highest timestamp survives, as the low-water mark under everything. So memory is bounded, and a
 //! key whose mark is forgotten counts as read later than it was.
 //!
+//! Generations also end by age, and sooner when the caches of all ranges reach the node's budget (`eviction`). An idle range keeps only its low-water mark.
+//!
 //! A mark remembers its reader while that is the only one at that timestamp: a transaction is not pushed by its own reads.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use meridian_clock::Timestamp;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::{self, Control, Mechanism};
 use meridian_storage::key::INDEX_PREFIX_BYTES;
 use meridian_storage::mvcc::AttemptId;
 use meridian_storage::{Key, Span};
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde::{Deserialize, Serialize};
+
+use super::tscache_budget::{Charge, MarkBudget};
 
 /// Points per generation and range.
 const POINTS_MAX: usize = 8192;
@@ -24,6 +29,10 @@ const POINTS_MAX: usize = 8192;
 const BOUNDARIES_MAX: usize = 2048;
 /// A hand-over with more marks than this is collapsed into its low-water mark.
 const HANDOVER_MARKS_MAX: usize = 4096;
+/// The memory of a mark beside the bytes of its key. Maps may be half empty.
+const MARK_BYTES: usize = 2 * size_of::<(Key, Mark)>() + 32;
+/// A generation of this size ends at once when the budget is exceeded. Smaller ones wait for the eviction task.
+const LARGE_GENERATION_BYTES: usize = 16 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Mark {
@@ -60,6 +69,8 @@ struct Generation {
     /// It has a span that is not within one index.
     has_wide_span: bool,
     highest: Timestamp,
+    /// Its memory, approximately.
+    bytes: usize,
 }
 
 impl Generation {
@@ -73,6 +84,7 @@ impl Generation {
             None => self.has_wide_span = true,
         }
         let (first, last) = (self.step_at(&span.start), self.step_at(&span.end));
+        let (steps, step_bytes) = (self.steps.len(), MARK_BYTES + span.start.len().max(span.end.len()));
         self.steps.entry(span.end.clone()).or_insert(last);
         self.steps.entry(span.start.clone()).or_insert(first);
         let mut drop = Vec::new();
@@ -86,6 +98,17 @@ impl Generation {
         }
         for key in drop {
             self.steps.remove(&key);
+        }
+        self.bytes = (self.bytes + self.steps.len() * step_bytes).saturating_sub(steps * step_bytes).max(step_bytes);
+        self.highest = self.highest.max(mark.ts);
+    }
+
+    fn raise_point(&mut self, key: &Key, mark: Mark) {
+        if let Some(known) = self.points.get_mut(key) {
+            *known = known.merge(mark);
+        } else {
+            self.points.insert(key.clone(), mark);
+            self.bytes += MARK_BYTES + key.len();
         }
         self.highest = self.highest.max(mark.ts);
     }
@@ -112,6 +135,7 @@ pub struct TimestampCache {
     low: Timestamp,
     young: Generation,
     old: Generation,
+    charge: Charge,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -124,7 +148,18 @@ struct Wire {
 impl TimestampCache {
     /// Everything has been read up to `low` (L2).
     pub fn new(low: Timestamp) -> Self {
-        TimestampCache { low, young: Generation::default(), old: Generation::default() }
+        TimestampCache { low, young: Generation::default(), old: Generation::default(), charge: Charge::default() }
+    }
+
+    /// From now on its memory counts towards `budget`.
+    pub fn charge_to(&mut self, budget: Arc<MarkBudget>) {
+        self.charge = Charge::new(budget);
+        self.charge.set(self.bytes());
+    }
+
+    /// The memory of its marks.
+    pub fn bytes(&self) -> usize {
+        self.young.bytes + self.old.bytes
     }
 
     /// `attempt` reads `key` at `ts`.
@@ -134,16 +169,8 @@ impl TimestampCache {
         if ts <= self.low || controls::off(if prevents { Control::Prevention } else { Control::TimestampCache }) {
             return;
         }
-        let mark = Mark { ts, owner: Some(attempt) };
-        if let Some(m) = self.young.points.get_mut(key) {
-            *m = m.merge(mark);
-        } else {
-            if self.young.points.len() >= POINTS_MAX {
-                self.rotate();
-            }
-            self.young.points.insert(key.clone(), mark);
-        }
-        self.young.highest = self.young.highest.max(ts);
+        self.young.raise_point(key, Mark { ts, owner: Some(attempt) });
+        self.rotate_if_full();
     }
 
     /// `attempt` reads `span` at `ts`.
@@ -151,10 +178,8 @@ impl TimestampCache {
         if ts <= self.low || span.is_empty() || controls::off(Control::TimestampCache) {
             return;
         }
-        if self.young.steps.len() >= BOUNDARIES_MAX {
-            self.rotate();
-        }
         self.young.raise_span(span, Mark { ts, owner: Some(attempt) });
+        self.rotate_if_full();
     }
 
     /// The least timestamp at which `attempt` may write `key` as far as reads go.
@@ -169,9 +194,26 @@ impl TimestampCache {
         low.max(self.young.floor_span(span, attempt)).max(self.old.floor_span(span, attempt))
     }
 
+    fn rotate_if_full(&mut self) {
+        let is_over_budget = self.charge.set(self.bytes()) && self.young.bytes >= LARGE_GENERATION_BYTES;
+        if is_over_budget || self.young.points.len() >= POINTS_MAX || self.young.steps.len() >= BOUNDARIES_MAX {
+            self.rotate();
+        }
+    }
+
     fn rotate(&mut self) {
-        self.low = self.low.max(self.old.highest);
+        if !Mechanism::EvictedReads.is_off() {
+            self.low = self.low.max(self.old.highest);
+        }
         self.old = std::mem::take(&mut self.young);
+        self.charge.set(self.bytes());
+    }
+
+    /// Drops the generations without a mark above `horizon`, oldest first.
+    pub fn expire(&mut self, horizon: Timestamp) {
+        while self.bytes() > 0 && self.old.highest <= horizon {
+            self.rotate();
+        }
     }
 
     /// Raises the mark under everything.
@@ -210,9 +252,7 @@ impl TimestampCache {
         let wire: Wire = postcard::from_bytes(bytes).map_err(|e| format!("timestamp cache: {e}"))?;
         let mut cache = TimestampCache::new(wire.low);
         for (key, mark) in wire.points {
-            let entry = cache.young.points.entry(key).or_insert(Mark::NONE);
-            *entry = entry.merge(mark);
-            cache.young.highest = cache.young.highest.max(mark.ts);
+            cache.young.raise_point(&key, mark);
         }
         for (span, mark) in wire.spans {
             cache.young.raise_span(&span, mark);
@@ -233,6 +273,7 @@ mod tests {
         Span(u8, u8, u64, u8),
         HandOver,
         Rotate,
+        Expire(u64),
     }
 
     fn op() -> impl Strategy<Value = Op> {
@@ -241,6 +282,7 @@ mod tests {
             4 => (0u8..12, 0u8..12, 1u64..20, 1u8..4).prop_map(|(a, b, t, x)| Op::Span(a.min(b), a.max(b), t, x)),
             1 => Just(Op::HandOver),
             1 => Just(Op::Rotate),
+            1 => (0u64..20).prop_map(Op::Expire),
         ]
     }
 
@@ -263,6 +305,7 @@ mod tests {
                     }
                     Op::HandOver => cache = TimestampCache::taken_over(&cache.hand_over()).unwrap(),
                     Op::Rotate => { cache.rotate(); forgot += 1; }
+                    Op::Expire(horizon) => { cache.expire(Timestamp::from_raw(horizon)); forgot += 2; }
                 }
             }
             for k in 0u8..13 {
@@ -280,6 +323,22 @@ mod tests {
             }
         }
 
+    }
+
+    #[test]
+    fn all_ranges_share_one_budget_and_old_marks_give_it_back() {
+        let budget = Arc::new(MarkBudget::default());
+        budget.set(1 << 20);
+        let mut caches = vec![TimestampCache::new(Timestamp::ZERO); 10];
+        for cache in &mut caches {
+            cache.charge_to(budget.clone());
+            (1..=4000_u64).for_each(|n| cache.raise_point(&Key::from(n.to_be_bytes().to_vec()), Timestamp::from_raw(n), AttemptId(1)));
+        }
+        assert!((1 << 20..3 << 19).contains(&budget.usage().0), "{:?}", budget.usage());
+        drop(caches.clone());
+        caches.iter_mut().for_each(|cache| cache.expire(Timestamp::from_raw(4000)));
+        assert_eq!(budget.usage().0, 0);
+        assert!(caches.iter().all(|cache| cache.floor(b"any", AttemptId(2)).as_raw() == 4001));
     }
 
     #[test]

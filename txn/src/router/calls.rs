@@ -68,13 +68,7 @@ impl Router {
     pub(crate) async fn call_handler_of(&self, node: NodeId, body: Vec<u8>) -> Result<Bytes, CallFailure> {
         let body = postcard::to_stdvec(&Envelope::Call(body)).map_err(|_| CallFailure::NotDelivered)?;
         self.remote_requests.fetch_add(1, Ordering::Relaxed);
-        let call = self.links.call(node, body.into(), DEADLINE);
-        let outcome = tokio::select! {
-            biased;
-            outcome = call => outcome,
-            () = self.links.until_silent(node) => Err(TransportError::NoAnswer(node)),
-        };
-        match outcome {
+        match self.links.watched_call(node, body.into(), DEADLINE).await {
             Ok(answer) if answer.is_empty() => Err(CallFailure::NotDelivered),
             Ok(answer) => Ok(answer),
             Err(TransportError::Unreachable(_) | TransportError::Full(_)) => Err(CallFailure::NotDelivered),

@@ -8,7 +8,7 @@
 //!                                   └──▶ range addressing (itself in ranges; the first range comes from the directory)
 //!   send(route)  local: a call on the caller's own task, nothing serialized
 //!                remote: one RPC, which requests of a commit to the same node share (`combined`);
-//!                        through another replica if the leaseholder cannot be reached from here (`links`)
+//!                        through another node if the leaseholder cannot be reached from here (`links`)
 //!                "not here" / "not these keys": the cache learns the right descriptor, the caller groups its keys again and retries
 //!                "I do not know who leads": the range is looked up again (`renew`)
 //!                "an intent whose record I cannot reach": this node settles it, tells the leaseholder, and the caller retries
@@ -143,7 +143,8 @@ impl Backoff {
         if let Some(gone) = router.quorum_loss(key).filter(|gone| gone.for_long || Instant::now() >= self.deadline) {
             return Err(KvError::Unavailable(gone.words));
         }
-        let Some(replica) = router.host.replica_for_key(key).filter(|_| router.leaseholders.serving(key).is_none()) else {
+        let replica = router.host.replica_for_key(key).inspect(|replica| replica.request_leader());
+        let Some(replica) = replica.filter(|_| router.leaseholders.serving(key).is_none()) else {
             return self.pause(router, what).await;
         };
         let (until, range) = (Instant::now() + ELECTION_PATIENCE, replica.range_id());
@@ -241,7 +242,8 @@ impl Router {
         if leader == self.node {
             return self.leaseholders.by_id(replica.range_id()).map(|_| leader);
         }
-        (!self.links.failed_within(leader, UNREACHED) && !self.host.is_lost(leader)).then_some(leader)
+        let is_reached = !self.links.failed_within(leader, UNREACHED) && !self.host.is_lost(leader);
+        (is_reached || self.links.relay_to(leader).is_some()).then_some(leader)
     }
 
     /// The route to `key` if it needs no lookup.
@@ -400,6 +402,8 @@ impl Router {
 
     /// Learns from a call that has failed.
     fn not_reached(&self, route: &Route, error: SendError) -> SendError {
+        let cached = self.cache.lock().get(&route.span.start);
+        self.links.check(cached.map(|cached| voters(&cached.descriptor)).unwrap_or_default());
         self.cache.lock().next_target(route.range);
         self.renew_behind(route);
         error
@@ -446,9 +450,9 @@ impl Router {
         cache.redirect(refusal.range, refusal.leader);
     }
 
-    /// The node to send a request for the leaseholder `leader` to: that one, or, if it cannot be reached from here, another voter of the range, to pass it on.
+    /// The node to send a request for the leaseholder `leader` to: that one, or, if it cannot be reached even through a relay, another voter of the range, to pass it on.
     fn way_to(&self, route: &Route, leader: NodeId) -> NodeId {
-        if !self.links.is_unreached(leader) {
+        if !self.links.is_unreached(leader) || self.links.relay_to(leader).is_some() {
             return leader;
         }
         let Some(cached) = self.cache.lock().get(&route.span.start) else { return leader };
@@ -468,7 +472,11 @@ impl Router {
 
     /// Sends an encoded [`Envelope`] that is about `range`, and decodes the answer.
     async fn call_node<T: DeserializeOwned>(&self, node: NodeId, range: RangeId, body: Vec<u8>, timeout: Duration) -> Result<T, SendError> {
-        match self.unless_lost(range, node, self.links.call(node, body.into(), timeout)).await {
+        let outcome = match self.links.relay_to(node) {
+            Some(via) => Box::pin(self.links.call_through(via, node, body, timeout)).await,
+            None => self.unless_lost(range, node, self.links.call(node, body.into(), timeout)).await,
+        };
+        match outcome {
             Ok(bytes) => {
                 postcard::from_bytes(&bytes).map_err(|e| SendError::Kv(KvError::Internal(format!("decoding the answer of {node}: {e}"))))
             }

@@ -2,6 +2,7 @@
 
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -11,7 +12,7 @@ use meridian_replication::api::{NodeId, NotLeaseholder, RangeId};
 use meridian_storage::mvcc::AttemptId;
 use tokio::time::{Instant, sleep};
 
-use super::{ELECTION_PATIENCE, NEWS_CHECK, Router, SendError, near, spans};
+use super::{ELECTION_PATIENCE, LOCK_CALL_TIMEOUT, NEWS_CHECK, Router, SendError, near, spans};
 use crate::api::{LockInfo, SessionId};
 use crate::attempt;
 use crate::leaseholder::RangeState;
@@ -53,6 +54,10 @@ impl Router {
             Envelope::Locks => postcard::to_stdvec(&self.leaseholders.inventory()),
             Envelope::Sessions(attempts) => postcard::to_stdvec(&attempts.iter().map(|a| self.registry.session_of(*a)).collect::<Vec<_>>()),
             Envelope::Relay { to, body } => postcard::to_stdvec(&self.links.pass_on(to, body).await),
+            Envelope::RelayCall { to, body, timeout_ms } => {
+                let timeout = Duration::from_millis(timeout_ms).min(LOCK_CALL_TIMEOUT);
+                postcard::to_stdvec(&Box::pin(self.links.relay_call(to, body, timeout)).await)
+            }
             Envelope::Node(message) => {
                 self.registry.hear(message, self);
                 Ok(Vec::new())
@@ -103,6 +108,7 @@ impl Router {
         // An election is under way, or this node has won it and its lease begins with the first entry that is through: a refusal would cost the sender
         // a round trip or two, and the answer is a moment away.
         let until = Instant::now() + ELECTION_PATIENCE;
+        replica.request_leader();
         while self.leader_of(&*replica).is_none() && Instant::now() < until {
             sleep(NEWS_CHECK).await;
         }
@@ -122,7 +128,11 @@ impl Router {
             self.leaseholders.read_elsewhere(state);
         }
         let span = spans::execute(batch.range, &batch.request);
-        span.scope(pin!(self.leaseholders.execute(state, &batch.header, &batch.request))).await
+        let answer = span.scope(pin!(self.leaseholders.execute(state, &batch.header, &batch.request))).await;
+        if matches!(answer, Err(Refusal::NotLeaseholder(_))) {
+            state.replica.request_leader();
+        }
+        answer
     }
 
     /// Passes a request on to the leaseholder that its sender cannot reach.

@@ -56,7 +56,7 @@ impl Router {
         let descriptor = here.or_else(|| Some(self.cache.lock().get(key)?.descriptor))?;
         let (voters, nodes) = (voters(&descriptor), self.directory.nodes());
         let place = |id: NodeId| match nodes.iter().find(|node| node.id == id) {
-            Some(node) if node.live => None,
+            Some(node) if node.live || self.links.relay_to(id).is_some() => None,
             Some(node) => Some(format!("node {} in {}", id.0, node.locality.tier("region").unwrap_or("no region"))),
             None => Some(format!("node {}", id.0)),
         };

@@ -42,6 +42,7 @@ use self::dead::DeadSpans;
 use self::gaps::Gaps;
 use self::rows::{RowCache, Ticket};
 use self::runs::Runs;
+use super::tscache_budget::MarkBudget;
 use crate::config::CacheKind;
 
 /// Up to this many bytes are freed at once, though others may wait for the mutex that is held meanwhile. More is freed on a thread of its own.
@@ -54,6 +55,8 @@ pub struct Memory {
     pub rows: Arc<Budget>,
     /// Memory for columns.
     pub columns: Arc<Budget>,
+    /// Memory for timestamp caches.
+    pub marks: Arc<MarkBudget>,
     /// Caches that get none of it.
     pub unused: Arc<OnceLock<Vec<CacheKind>>>,
 }
@@ -61,7 +64,7 @@ pub struct Memory {
 impl Default for Memory {
     fn default() -> Self {
         let (rows, columns) = Budget::pair();
-        Memory { rows: Arc::new(rows), columns: Arc::new(columns), unused: Arc::default() }
+        Memory { rows: Arc::new(rows), columns: Arc::new(columns), marks: Arc::default(), unused: Arc::default() }
     }
 }
 
@@ -101,6 +104,11 @@ impl Cache {
             columns: Columns::new(budget(CacheKind::Columns, &memory.columns)),
             memory,
         }
+    }
+
+    /// The node's budget for timestamp caches.
+    pub fn mark_budget(&self) -> Arc<MarkBudget> {
+        self.memory.marks.clone()
     }
 
     /// An empty cache for another range of this node, which shares the budgets.

@@ -4,7 +4,8 @@
 //! ```text
 //!   a call in vain ──▶ unreached ──▶ asked every half second until it answers ──▶ reached
 //!                         │
-//!                         ├─ a request to a range goes to another of its voters, which passes it on to the leaseholder (`Batch::forward`)
+//!                         ├─ a request to a range goes through any node that reaches it (`relay`, `Envelope::RelayCall`)
+//!                         ├─ until one is found, it goes to another voter, which passes it on to the leaseholder (`Batch::forward`)
 //!                         └─ a question or a message to a node goes through any other node (`Envelope::Relay`)
 //! ```
 //! The way round is one node long: that node passes the message on to the one that was meant, or says that it cannot either. All that travels here may be
@@ -12,6 +13,8 @@
 //!
 //! Some answers take long, mostly because of a lock. Whoever waits for one asks in between whether the other node is still there. That node may hear us
 //! while we do not hear it, and no connection need break for that.
+
+mod relay;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -47,6 +50,10 @@ struct Peer {
     asked: bool,
     /// Whether it stands in another region, once that is known.
     far: Option<bool>,
+    /// While it is unreached: a node through which it has answered.
+    relay: Option<NodeId>,
+    /// Before this, no further search for such a node begins.
+    next_search: Option<Instant>,
 }
 
 /// The links of one node to the others, as far as KV traffic has tried them.
@@ -108,10 +115,7 @@ impl Links {
         {
             return Some(answer);
         }
-        let via = self.detour(node)?;
-        let relay = postcard::to_stdvec(&Envelope::Relay { to: node, body: body.to_vec() }).ok()?;
-        let answer = self.call(via, relay.into(), QUESTION_TIMEOUT).await.ok()?;
-        postcard::from_bytes::<Option<Vec<u8>>>(&answer).ok()?.map(Bytes::from)
+        self.question_through(self.detour(node)?, node, body.to_vec()).await
     }
 
     /// A one-way message to `node`, directly or through a third node; may be lost.
@@ -164,16 +168,10 @@ impl Links {
         self.call(node, body.into(), QUESTION_TIMEOUT).await.is_ok()
     }
 
-    /// A live node that this one reaches, to go through to `node`.
-    fn detour(&self, node: NodeId) -> Option<NodeId> {
-        let nodes = self.directory.nodes();
-        nodes.iter().filter(|n| n.live && n.id != node && n.id != self.node).map(|n| n.id).find(|n| !self.is_unreached(*n))
-    }
-
     fn answered(&self, node: NodeId) {
         let mut peers = self.peers.lock();
         let peer = peers.entry(node).or_default();
-        peer.answered = Some(Instant::now());
+        (peer.answered, peer.relay) = (Some(Instant::now()), None);
         if std::mem::replace(&mut peer.unreached, false) {
             tracing::info!(node = %self.node, peer = %node, "a node answers again");
         }
@@ -181,17 +179,27 @@ impl Links {
 
     /// A call to `node` has failed: from now on `node` is asked until it answers.
     pub(super) fn failed(self: &Arc<Self>, node: NodeId) {
-        {
+        let is_news = {
             let mut peers = self.peers.lock();
             let peer = peers.entry(node).or_default();
             peer.failed = Some(Instant::now());
             // It may come back elsewhere.
             peer.far = None;
-            if !std::mem::replace(&mut peer.unreached, true) {
-                tracing::info!(node = %self.node, peer = %node, "a node does not answer: requests to it go through other nodes until it does");
-            }
-        }
+            !std::mem::replace(&mut peer.unreached, true)
+        };
         self.ask_behind(node);
+        if is_news {
+            tracing::info!(node = %self.node, peer = %node, "a node does not answer: requests to it go through other nodes until it does");
+            self.search_relay(node);
+            // Links between regions break together. So the next request need not find that out again.
+            self.check(self.others_in_far_region(node));
+        }
+    }
+
+    /// Finds out in the background whether these nodes answer, unless they have lately.
+    pub(super) fn check(self: &Arc<Self>, nodes: Vec<NodeId>) {
+        let has_answered = |node: &NodeId| self.peers.lock().get(node).and_then(|p| p.answered).is_some_and(|at| at.elapsed() < FRESH);
+        nodes.into_iter().filter(|node| *node != self.node && !has_answered(node)).for_each(|node| self.ask_behind(node));
     }
 
     fn ask_behind(self: &Arc<Self>, node: NodeId) {
