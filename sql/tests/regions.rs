@@ -328,3 +328,32 @@ fn large_values_are_placed_with_their_rows() {
         assert!(wishes(&gateways).await == stored);
     });
 }
+
+#[test]
+fn default_zone() {
+    play("default_zone.txt");
+}
+
+/// Also those from before cluster version 10, whose voters all lie in the primary region.
+#[test]
+fn global_tables_have_voters_in_all_regions() {
+    simulated(async {
+        let gateways = Gateways::start(7).await;
+        let mut client = gateways.client(0).await;
+        client.all(&format!("alter database defaultdb set primary region \"{}\"", REGIONS[0])).await;
+        client.all(&format!("alter database defaultdb add region \"{}\"", REGIONS[1])).await;
+        client.all("create table t (id int primary key) locality global").await;
+        let (start, at_home) = wishes(&gateways).await.pop().unwrap();
+        client.all(&format!("alter database defaultdb add region \"{}\"", REGIONS[2])).await;
+        let stored = wishes(&gateways).await;
+        let voters = |config: &SpanConfig| (config.voters, config.voters_placed[0].replicas);
+        assert_eq!((voters(&at_home), voters(&stored.last().unwrap().1)), ((3, 0), (5, 2)));
+
+        let mut txn = gateways.nodes[0].begin(TxnOptions::default());
+        txn.put(span_config_key(&start), at_home.to_stored(), meridian_txn::api::Expect::AsRead).unwrap();
+        txn.commit().await.unwrap();
+        gateways.start_upkeep(1);
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        assert!(wishes(&gateways).await == stored);
+    });
+}

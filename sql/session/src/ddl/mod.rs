@@ -74,7 +74,7 @@ mod not_null;
 mod object;
 mod partition;
 mod pinned;
-mod regions;
+pub(crate) mod regions;
 mod reindex;
 mod remove;
 mod rename;

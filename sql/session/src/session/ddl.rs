@@ -82,6 +82,9 @@ impl Session {
             let message = format!("cannot execute {} in a read-only transaction", command_tag(ddl));
             return Err(SqlError::new(SqlState::READ_ONLY_SQL_TRANSACTION, message));
         }
+        if let Some(change) = super::default_zone::change_of(ddl) {
+            return Box::pin(self.configure_default_zone(change, sink)).await;
+        }
         let with_value = self.with_value(ddl)?;
         let ddl = with_value.as_ref().unwrap_or(ddl);
         self.clear_for(ddl).await?;

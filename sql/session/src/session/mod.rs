@@ -70,6 +70,7 @@ mod database;
 mod ddl;
 mod ddl_locks;
 mod ddl_retry;
+mod default_zone;
 mod dropped_values;
 mod entry_points;
 mod environment;

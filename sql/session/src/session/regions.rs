@@ -12,12 +12,14 @@ use super::api::{Field, ResultSink};
 use super::show::{field, text};
 use crate::catalog::descriptor::*;
 use crate::catalog::keys::{index_prefix, partition_prefix, table_prefix};
-use crate::catalog::locality::{Region, Regions, Zone, of_relation, zone_words};
+use crate::catalog::locality::{Region, Regions, Zone, default_zone, of_relation, zone_words};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{RegionsShown, ZoneTarget};
 use crate::functions::quote_ident;
 use crate::types::{Array, DataType, Datum};
+
+const DEFAULT_RANGE: &str = "RANGE default";
 
 /// Where this node stands, as `--locality` has it.
 pub(super) fn own_locality(kv: &dyn Kv) -> String {
@@ -71,7 +73,10 @@ impl Session {
         let catalog = self.catalog().await?;
         let rows = match shown {
             RegionsShown::Zone(of) => self.zone_of(&catalog, of).await?,
-            RegionsShown::Zones => self.zones(&catalog),
+            RegionsShown::Zones => {
+                let default = Zone::of(&self.default_zone().await?);
+                (!default.is_empty()).then(|| configured(DEFAULT_RANGE, &default)).into_iter().chain(self.zones(&catalog)).collect()
+            }
             other => self.rows_of_regions(&catalog, other)?,
         };
         sink.begin(&fields(shown)).await?;
@@ -131,9 +136,14 @@ impl Session {
         })
     }
 
+    async fn default_zone(&mut self) -> Result<SpanConfig> {
+        default_zone::read(self.transaction().kv.as_mut(), None).await
+    }
+
     /// What applies to an object, with what it has from those around it.
     async fn zone_of(&mut self, catalog: &CatalogSnapshot, of: &ZoneTarget) -> Result<Vec<Vec<Datum>>> {
-        let (target, wishes) = match of {
+        let (target, mut wishes) = match of {
+            _ if of.is_default_range() => (DEFAULT_RANGE.to_owned(), SpanConfig::default()),
             ZoneTarget::Database(name) => {
                 let database = self.database_called(catalog, Some(name))?;
                 let mut wishes = SpanConfig::default();
@@ -158,6 +168,7 @@ impl Session {
                 (target, applied(catalog, &relation, Some(id)))
             }
         };
+        wishes.inherit(&self.default_zone().await?);
         Ok(vec![configured(&target, &Zone::of(&wishes))])
     }
 

@@ -19,13 +19,15 @@
 //!   wishes   what placement is asked for, as a pure function of descriptors
 //!   placing  writes what has changed of it, in the schema change's transaction
 //!   areas    the same for the buckets of co-located tables
-//!   migration  adds the placement of large values to that of older tables
+//!   default_zone  the zone around all others
+//!   migration  updates the placement that earlier versions have stored
 //!   zone     what CONFIGURE ZONE can say
 //!   words    localities and zones as SQL
 //!   parameters  localities in dumps
 //! ```
 
 mod areas;
+pub mod default_zone;
 mod migration;
 pub mod parameters;
 mod placing;
@@ -55,6 +57,9 @@ pub const REGION_COLUMN: &str = "crdb_region";
 pub const REGION_TYPE: &str = "crdb_internal_region";
 /// What the column gets if nobody says anything: the region in which the statement is run, if the database has it.
 pub const REGION_DEFAULT: &str = "default_to_database_primary_region(gateway_region())";
+
+/// With this many regions, the loss of one can be survived.
+const REGIONS_TO_SURVIVE: usize = 3;
 
 /// The regions of a database.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -123,6 +128,11 @@ impl Regions {
     /// A region by name if there is one, else the primary one.
     pub fn or_primary<'r>(&'r self, name: &str) -> &'r str {
         self.named(name).map_or(&self.primary, |region| &region.name)
+    }
+
+    /// The loss of a region where there are enough of them, and else the database's own goal.
+    fn most_survivable(&self) -> Survival {
+        if self.all.len() >= REGIONS_TO_SURVIVE { Survival::Region } else { self.survives }
     }
 
     /// The names.

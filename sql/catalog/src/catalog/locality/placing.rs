@@ -32,8 +32,6 @@ use crate::types::DataType;
 
 /// How long a schema change waits until the ranges of a new table are where its rows may be.
 const HOME_WITHIN: Duration = Duration::from_secs(60);
-/// With this many regions, the loss of one can be survived.
-const REGIONS_TO_SURVIVE: usize = 3;
 
 /// What was wished for the tables that a transaction has changed since it last told, by their OIDs. The catalog and the rows of sequences have their storage ids there.
 #[derive(Clone, Debug, Default)]
@@ -190,7 +188,7 @@ pub fn of_relation(catalog: &CatalogSnapshot, table: Oid) -> Wishes {
     let zone = |part: &Part| Some((part.relation, (**catalog.relations.get(&part.relation)?.zone.as_ref()?).clone()));
     let partitions = relation.partitioned.iter().flat_map(|partitioned| parts(&partitioned.division)).filter_map(zone).collect();
     let has_chunks = catalog.forms.allows(large_values::SINCE) && relation.table().is_some_and(large_values::has_large_columns);
-    of_table_with(relation, database, &partitions, has_chunks)
+    of_table_with(relation, database, &partitions, has_chunks, catalog.forms.allows(meridian_storage::Version::LARGE_CLUSTERS))
 }
 
 /// Whether a change of a relation may be one of where a sequence counts.
@@ -228,7 +226,7 @@ fn home_of(catalog: &CatalogSnapshot, relation: &RelationDescriptor, sequence: &
         _ => &regions.primary,
     };
     // Numbers are nobody's data and may be known everywhere. Nobody waits until one is replicated, so they outlive a region at no cost.
-    let survives = if regions.all.len() >= REGIONS_TO_SURVIVE { Survival::Region } else { regions.survives };
+    let survives = regions.most_survivable();
     Zone::at_home(&Regions { restricted: false, survives, ..regions.clone() }, home, false)
 }
 
@@ -255,9 +253,7 @@ fn of_catalog(catalog: &CatalogSnapshot) -> Wishes {
         whole.all.extend(new);
     }
     let Some(mut regions) = all else { return Wishes::new() };
-    if regions.all.len() >= REGIONS_TO_SURVIVE {
-        regions.survives = Survival::Region;
-    }
+    regions.survives = regions.most_survivable();
     let mut wishes = SpanConfig { end: catalog_end().to_vec(), ..SpanConfig::default() };
     Zone::at_home(&regions, &regions.primary, true).apply(&mut wishes);
     // With leases a gateway needs no replica for the present, and schema changes need not wait.

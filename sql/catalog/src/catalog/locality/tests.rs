@@ -130,7 +130,7 @@ fn tables_are_at_home_in_one_region() {
     assert_eq!(home(None), ["begin to end: 3 of 5 vote, +region=us"]);
     assert_eq!(home(Some(TableLocality::ByTable(None))), home(None));
     assert_eq!(home(Some(TableLocality::ByTable(Some("eu".into())))), ["begin to end: 3 of 5 vote, +region=eu"]);
-    assert_eq!(home(Some(TableLocality::Global)), ["begin to end: 3 of 5 vote, +region=us, ahead"]);
+    assert_eq!(home(Some(TableLocality::Global)), ["begin to end: 5 of 5 vote, +region=us, ahead"]);
 }
 
 #[test]

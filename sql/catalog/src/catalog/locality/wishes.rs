@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use meridian_storage::key::prefix_end;
 use meridian_txn::api::span_config::SpanConfig;
 
-use super::{TableLocality, Zone};
+use super::{Regions, TableLocality, Zone};
 use crate::catalog::colocation::{Buckets, area};
 use crate::catalog::descriptor::*;
 use crate::catalog::keys::guard_index;
@@ -30,15 +30,16 @@ pub type Wishes = BTreeMap<Vec<u8>, SpanConfig>;
 
 /// What is wished for a table. `partitions`: the zones of those of its partitions that have one.
 pub fn of_table(relation: &RelationDescriptor, database: &DatabaseDescriptor, partitions: &BTreeMap<Oid, Zone>) -> Wishes {
-    of_table_with(relation, database, partitions, false)
+    of_table_with(relation, database, partitions, false, true)
 }
 
-/// The same. `has_chunks`: it may have large values, which stay with their rows.
+/// The same. `has_chunks`: it may have large values, which stay with their rows. `spreads_global`: the cluster is at version 10.
 pub(super) fn of_table_with(
     relation: &RelationDescriptor,
     database: &DatabaseDescriptor,
     partitions: &BTreeMap<Oid, Zone>,
     has_chunks: bool,
+    spreads_global: bool,
 ) -> Wishes {
     let Some(table) = relation.table() else { return Wishes::new() };
     let of_index = |index: &IndexDescriptor| index.zone.is_some();
@@ -60,7 +61,11 @@ pub(super) fn of_table_with(
     if let Some(regions) = &database.regions {
         match &relation.locality {
             None => {}
-            Some(TableLocality::Global) => stretches.lay(&prefix, &Zone::at_home(regions, &regions.primary, true)),
+            Some(TableLocality::Global) => {
+                // Every region depends on it, and its writers wait longer than a round trip anyway.
+                let survives = if spreads_global { regions.most_survivable() } else { regions.survives };
+                stretches.lay(&prefix, &Zone::at_home(&Regions { survives, ..regions.clone() }, &regions.primary, true));
+            }
             Some(TableLocality::ByTable(home)) => {
                 stretches.lay(&prefix, &Zone::at_home(regions, home.as_ref().unwrap_or(&regions.primary), false));
             }

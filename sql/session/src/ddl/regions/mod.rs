@@ -11,6 +11,7 @@ mod table;
 mod zone;
 
 pub(super) use table::beside_regions;
+pub(crate) use zone::with_variables;
 
 use super::DdlRun;
 use crate::catalog::descriptor::*;

@@ -74,26 +74,30 @@ impl DdlRun<'_> {
 
     fn changed_zone(&mut self, zone: Option<Box<Zone>>, change: &ZoneChange) -> Result<Option<Box<Zone>>> {
         let ZoneChange::Using(variables) = change else { return Ok(None) };
-        let mut zone = zone.unwrap_or_default();
+        let zone = with_variables(zone.map(|zone| *zone).unwrap_or_default(), variables, &self.store.kv().nodes())?;
         for (name, value) in variables {
-            zone.set(name, value.as_deref())?;
             // Small ranges do not merge yet, and old versions are kept for --gc-ttl everywhere: what reads in the past rest on is one time for all.
             if matches!(name.as_str(), "range_min_bytes" | "gc.ttlseconds") && value.is_some() {
                 self.no_effect(name);
             }
         }
-        zone.check()?;
-        zone.demands().try_for_each(|constraint| self.must_be_met_somewhere(constraint))?;
-        Ok((!zone.is_empty()).then_some(zone))
+        Ok((!zone.is_empty()).then(|| Box::new(zone)))
     }
+}
 
-    /// `42704` for a place where no node stands.
-    fn must_be_met_somewhere(&self, constraint: &Constraint) -> Result<()> {
-        let met = |node: &NodeInfo| constraint.admits(&node.locality);
-        if constraint.demanded == Demanded::Prohibited || self.store.kv().nodes().iter().any(met) {
-            return Ok(());
-        }
-        Err(SqlError::new(SqlState::UNDEFINED_OBJECT, format!("no node stands where {constraint} wants it"))
-            .hint("SHOW REGIONS FROM CLUSTER says where nodes stand."))
+/// The zone after `USING variables`, if the cluster of `nodes` can meet it.
+pub(crate) fn with_variables(mut zone: Zone, variables: &[(String, Option<String>)], nodes: &[NodeInfo]) -> Result<Zone> {
+    variables.iter().try_for_each(|(name, value)| zone.set(name, value.as_deref()))?;
+    zone.check()?;
+    zone.demands().try_for_each(|constraint| must_be_met_somewhere(constraint, nodes))?;
+    Ok(zone)
+}
+
+/// `42704` for a place where no node stands.
+fn must_be_met_somewhere(constraint: &Constraint, nodes: &[NodeInfo]) -> Result<()> {
+    if constraint.demanded == Demanded::Prohibited || nodes.iter().any(|node| constraint.admits(&node.locality)) {
+        return Ok(());
     }
+    Err(SqlError::new(SqlState::UNDEFINED_OBJECT, format!("no node stands where {constraint} wants it"))
+        .hint("SHOW REGIONS FROM CLUSTER says where nodes stand."))
 }

@@ -43,6 +43,7 @@ pub async fn run(database: Arc<Database>) {
         changes::run(&database),
         upgrade::run(&database),
         Box::pin(upgrade::place_large_values(&database)),
+        Box::pin(upgrade::spread_global_tables(&database)),
         give_a_range(&**database.kv()),
         sweep(&database),
         super::forward::serve(database.clone())

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use meridian_storage::Version;
 use meridian_txn::api::TxnOptions;
 use tokio::time::{Instant, sleep};
 
@@ -15,7 +16,7 @@ use super::{padded_attributes, pin, verify_indexes};
 use crate::catalog::descriptor::{Oid, ROOT_ROLE_OID};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::{large_values, pinned};
-use crate::error::Result;
+use crate::error::{Result, SqlError};
 use crate::session::api::SessionStart;
 use crate::session::{Database, Session};
 
@@ -63,6 +64,23 @@ pub(super) async fn place_large_values(database: &Database) {
             Err(error) => tracing::debug!(%error, "large values have no placement yet"),
         }
         sleep(VERSION_POLL).await;
+    }
+}
+
+/// The migration to cluster version 10. Waits for that version, and then checks again whenever the catalog has changed.
+pub(super) async fn spread_global_tables(database: &Database) {
+    while !database.kv().version().allows(Version::LARGE_CLUSTERS) {
+        sleep(VERSION_POLL).await;
+    }
+    let mut checked = None;
+    loop {
+        let check = async {
+            let catalog = present_catalog(database).await?;
+            let is_done = checked == Some(catalog.version) || database.catalog.spread_global_tables(&catalog).await?;
+            Ok::<_, SqlError>(is_done.then_some(catalog.version))
+        };
+        checked = check.await.inspect_err(|error| tracing::debug!(%error, "GLOBAL tables are spread later")).unwrap_or(checked);
+        sleep(RETRY_AFTER).await;
     }
 }
 

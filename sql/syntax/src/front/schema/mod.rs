@@ -91,6 +91,7 @@ fn read(r: &mut Reader<'_>) -> Result<Ddl> {
         ("alter", "schema") => object::alter_schema(r),
         ("alter", "extension") => object::alter_extension(r),
         ("alter", "partition") => region::alter_partition(r),
+        ("alter", "range") => region::alter_range(r),
         ("alter", "table" | "index" | "view" | "sequence" | "materialized") => alter::alter_relation(r),
         ("drop", "user" | "role" | "group") => server::drop_role(r),
         ("drop", "database") => server::drop_database(r),

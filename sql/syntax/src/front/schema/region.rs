@@ -3,7 +3,7 @@
 use sqlparser::ast;
 use sqlparser::tokenizer::Token;
 
-use crate::error::Result;
+use crate::error::{Result, SqlError};
 use crate::front::settings::setting_name;
 use crate::front::statement::{Ddl, Statement};
 use crate::front::tokens::Reader;
@@ -74,7 +74,7 @@ pub enum LocalityClause {
 /// What has a zone.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ZoneTarget {
-    /// A database.
+    /// A database, or [`ZoneTarget::default_range`].
     Database(String),
     /// A table, or a partition by its own name.
     Table(ast::ObjectName),
@@ -92,6 +92,18 @@ pub enum ZoneTarget {
         /// Its table.
         table: ast::ObjectName,
     },
+}
+
+impl ZoneTarget {
+    /// `RANGE default`, which lies around all databases. No database has an empty name.
+    pub fn default_range() -> Self {
+        ZoneTarget::Database(String::new())
+    }
+
+    /// Whether it is [`ZoneTarget::default_range`].
+    pub fn is_default_range(&self) -> bool {
+        matches!(self, ZoneTarget::Database(name) if name.is_empty())
+    }
 }
 
 /// What `CONFIGURE ZONE` does.
@@ -126,6 +138,7 @@ impl RegionStatement {
     /// The command tag.
     pub fn tag(&self) -> &'static str {
         match self {
+            RegionStatement::Zone { of, .. } if of.is_default_range() => "ALTER RANGE",
             RegionStatement::Database { .. } | RegionStatement::Zone { of: ZoneTarget::Database(_), .. } => "ALTER DATABASE",
             RegionStatement::Zone { of: ZoneTarget::Table(_), .. } => "ALTER TABLE",
             RegionStatement::Zone { of: ZoneTarget::Index { .. }, .. } => "ALTER INDEX",
@@ -264,6 +277,21 @@ pub(super) fn alter_partition(r: &mut Reader<'_>) -> Result<Ddl> {
     configure(r, of)
 }
 
+/// `ALTER RANGE default CONFIGURE ZONE …`
+pub(super) fn alter_range(r: &mut Reader<'_>) -> Result<Ddl> {
+    r.at += 2;
+    let of = range(r)?;
+    configure(r, of)
+}
+
+fn range(r: &mut Reader<'_>) -> Result<ZoneTarget> {
+    match r.name()? {
+        name if name == "default" => Ok(ZoneTarget::default_range()),
+        name => Err(SqlError::unsupported(format!("a zone for the range \"{name}\""))
+            .hint("Configure RANGE default. System ranges get as many voters as the most replicated table by themselves.")),
+    }
+}
+
 fn partition(r: &mut Reader<'_>) -> Result<ZoneTarget> {
     let name = r.object_name()?;
     r.expect(&["of"])?;
@@ -306,6 +334,9 @@ pub(in crate::front) fn show(r: &mut Reader<'_>) -> Result<Option<Statement>> {
 fn target(r: &mut Reader<'_>) -> Result<ZoneTarget> {
     if r.accept(&["database"]) {
         return r.name().map(ZoneTarget::Database);
+    }
+    if r.accept(&["range"]) {
+        return range(r);
     }
     if r.accept(&["partition"]) {
         return partition(r);
