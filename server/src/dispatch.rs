@@ -52,7 +52,7 @@ async fn run_command(invocation: Invocation) -> Result<bool> {
         Task::Restore(options) => crate::backup::cli::restore(options).await.map(|()| true),
         Task::Check(options) => crate::check::run(&options).await,
         Task::Store(options) => options.run().await,
-        Task::Node(command) => crate::node_command::run(command).await.map(|()| true),
+        Task::Node(task) => task.run().await.map(|()| true),
         Task::Upgrade(command) => crate::upgrade::run(command).await.map(|()| true),
         Task::Cert(command) => crate::cert::run(command).map(|()| true),
         Task::Workload(command) => meridian_workload::command::run(command).await,

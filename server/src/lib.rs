@@ -63,6 +63,7 @@ pub mod serve;
 pub mod sessions;
 pub mod shell;
 pub mod store_command;
+mod survival;
 #[doc(hidden)]
 pub mod thread_cache;
 pub mod tls;

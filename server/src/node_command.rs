@@ -60,6 +60,24 @@ pub enum NodeCommand {
     },
 }
 
+/// All subcommands of `meridian node`. New ones go here: the released [`NodeCommand`] cannot grow.
+#[derive(clap::Subcommand, Debug)]
+pub(crate) enum NodeTask {
+    #[command(flatten)]
+    Released(NodeCommand),
+    /// Shows which losses of nodes, zones and regions the cluster survives now, and names the weakest table.
+    Survival(Asked),
+}
+
+impl NodeTask {
+    pub async fn run(self) -> Result<()> {
+        match self {
+            NodeTask::Released(command) => run(command).await,
+            NodeTask::Survival(asked) => crate::survival::print(&asked).await,
+        }
+    }
+}
+
 /// Carries out a command.
 pub async fn run(command: NodeCommand) -> Result<()> {
     let ids = |nodes: Vec<u32>| nodes.into_iter().map(NodeId).collect::<Vec<_>>();

@@ -31,12 +31,12 @@ pub fn exchange(node: &Node, port: &Arc<SqlListener>, transport: Arc<dyn Transpo
 
 /// Like [`exchange`], and passes the console's messages, which share the service, to `console`.
 pub(crate) fn exchange_with(node: &Node, port: &Arc<SqlListener>, transport: Arc<dyn Transport>, console: Option<Arc<dyn Handler>>) {
-    transport.serve(Service::Sql, Arc::new(Receiver(node.database.clone(), console)));
+    transport.serve(Service::Sql, Arc::new(Receiver(node.database.clone(), console, node.registry.clone())));
     node.database.meet(Arc::new(Others { transport, registry: node.registry.clone(), port: Arc::downgrade(port) }));
 }
 
 /// Answers other nodes.
-struct Receiver(Arc<Database>, Option<Arc<dyn Handler>>);
+struct Receiver(Arc<Database>, Option<Arc<dyn Handler>>, Arc<Registry>);
 
 #[async_trait]
 impl Handler for Receiver {
@@ -45,6 +45,9 @@ impl Handler for Receiver {
     async fn call(&self, from: NodeId, body: Bytes) -> Result<Bytes, String> {
         if let (Some(console), Some(crate::console::MESSAGE_TAG)) = (&self.1, body.first().copied()) {
             return console.call(from, body).await;
+        }
+        if body[..] == [crate::survival::MESSAGE_TAG] {
+            return crate::survival::answer(&self.0, &self.2).await;
         }
         self.0.answer(&body).ok_or_else(|| "this node does not know this form of question about sessions".into())
     }

@@ -17,7 +17,7 @@ use crate::check::CheckOptions;
 use crate::cluster::task::ClusterTask;
 use crate::import::ImportOptions;
 use crate::migrate::MigrateOptions;
-use crate::node_command::NodeCommand;
+use crate::node_command::NodeTask;
 use crate::reference::ReferenceCommand;
 use crate::serve::options::{NodeOptions, PeerOptions};
 use crate::shell::SqlOptions;
@@ -93,9 +93,9 @@ pub(crate) enum Task {
     Store(StoreOptions),
 
     // Operating a cluster.
-    /// Lists, drains and decommissions nodes.
+    /// Lists, drains and decommissions nodes, and shows which losses the cluster survives.
     #[command(subcommand, after_help = examples::NODE)]
-    Node(NodeCommand),
+    Node(NodeTask),
     /// Shows or finishes the upgrade of a cluster to a newer release.
     #[command(subcommand)]
     Upgrade(UpgradeCommand),
@@ -136,7 +136,7 @@ impl From<Command> for Task {
             Command::Start { node, member } => Task::Start { node: node.into(), peers: member.into() },
             Command::Init { host, certs_dir, alone } => Task::Init(InitOptions { host, certs_dir, alone, require_majority: false }),
             Command::Upgrade(command) => Task::Upgrade(command),
-            Command::Node(command) => Task::Node(command),
+            Command::Node(command) => Task::Node(NodeTask::Released(command)),
             Command::Cluster(command) => Task::Cluster(ClusterTask::Released(command)),
             Command::Sql { url, execute } => Task::Sql(SqlOptions::new(url, execute)),
             Command::Check(options) => Task::Check(options),

@@ -94,6 +94,7 @@ Examples:
 pub(super) const NODE: &str = "\
 Examples:
   meridian node list --host db1:26357 --certs-dir certs
+  meridian node survival --host db1:26357 --certs-dir certs
   meridian node decommission 4 --host db1:26357 --certs-dir certs";
 
 pub(super) const CERT: &str = "\

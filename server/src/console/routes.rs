@@ -5,7 +5,7 @@
 //! | `GET session` | any client | who is logged in, and whether a login needs a password |
 //! | `POST login`, `POST logout` | any client | |
 //! | `POST query` | logged-in roles | one of `queries::Query`, run as the role |
-//! | `GET overview`, `GET history`, `GET upgrade` | superusers, `pg_monitor` | |
+//! | `GET overview`, `GET history`, `GET survival`, `GET upgrade` | superusers, `pg_monitor` | |
 
 use std::sync::Arc;
 
@@ -48,6 +48,7 @@ pub(super) fn router(console: Arc<Console>) -> Router {
         .route("/console/api/query", post(query))
         .route("/console/api/overview", get(overview))
         .route("/console/api/history", get(history))
+        .route("/console/api/survival", get(survival))
         .route("/console/api/upgrade", get(upgrade))
         .route_layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
         .route_layer(from_fn_with_state(console.clone(), guard::guard))
@@ -199,6 +200,13 @@ async fn history(State(console): State<Arc<Console>>, headers: HeaderMap) -> Api
     let monitor = &console.for_monitor(&headers)?.monitor;
     monitor.gather().await;
     Ok(respond(&json!({"now": monitor.now(), "points": monitor.history()})))
+}
+
+/// What `meridian node survival` prints.
+async fn survival(State(console): State<Arc<Console>>, headers: HeaderMap) -> ApiResult {
+    let node = &console.for_monitor(&headers)?.node;
+    let findings = crate::survival::report(&node.database, &node.registry).await;
+    Ok(respond(&json!({"findings": findings.map_err(|cause| error(StatusCode::SERVICE_UNAVAILABLE, format!("{cause:#}")))?})))
 }
 
 /// What `meridian upgrade status` prints.

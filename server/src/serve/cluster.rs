@@ -107,8 +107,8 @@ async fn resolve(address: &str) -> Result<SocketAddr> {
 
 /// A cluster of one node keeps one replica of each range, and does not call that too few.
 pub(super) fn placement(options: &ServeOptions) -> QueueOptions {
-    // A snapshot takes a round trip for each piece, and one that is broken off begins anew.
-    let mut placement = QueueOptions { step_deadline: Duration::from_secs(1000), ..QueueOptions::default() };
+    // A copy may take any time: the store gives it up when it makes no progress.
+    let mut placement = QueueOptions { step_deadline: Duration::from_secs(24 * 3600), ..QueueOptions::default() };
     match &options.member {
         Some(member) => placement.split_requests = member.cluster.range_max_requests,
         None => placement.policy.replication_factor = 1,
@@ -116,13 +116,14 @@ pub(super) fn placement(options: &ServeOptions) -> QueueOptions {
     placement
 }
 
-/// How ranges split and merge by themselves.
-pub(super) fn store(options: &ServeOptions) -> StoreConfig {
+/// How ranges split, merge and move.
+pub(super) fn store(options: &ServeOptions, snapshot_rate_mib: u64) -> StoreConfig {
     let store = &options.node.store;
     let defaults = StoreConfig::default();
     let most = options.member.as_ref().map_or(0, |member| member.cluster.range_max_requests);
     StoreConfig {
         range_max_bytes: store.range_max_mib << 20,
+        snapshot_bytes_per_second: snapshot_rate_mib << 20,
         merge_after: store.range_merge_after,
         merge_requests: if most == 0 { defaults.merge_requests } else { most / MERGE_REQUESTS_PART },
         ..defaults

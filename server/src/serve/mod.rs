@@ -122,6 +122,7 @@ pub async fn run(options: ServeOptions) -> Result<()> {
 /// Like [`run`], with all flags. `peers` is `None` for a single node.
 pub(crate) async fn run_with(node: NodeOptions, peers: Option<PeerOptions>) -> Result<()> {
     let NodeOptions { flags, encryption, backups } = node;
+    let snapshot_rate_mib = peers.as_ref().map_or(options::SNAPSHOT_RATE_MIB, |peers| peers.snapshot_rate_mib);
     let (member, partition_file) = peers.map_or((None, None), |peers| (Some(peers.flags), peers.partition_file));
     let options = ServeOptions { node: flags, member };
     let flags = &options.node;
@@ -207,7 +208,7 @@ pub(crate) async fn run_with(node: NodeOptions, peers: Option<PeerOptions>) -> R
         found: single,
         spill_dir,
         registry: cluster::registry_options(&options),
-        store: cluster::store(&options),
+        store: cluster::store(&options, snapshot_rate_mib),
         placement: cluster::placement(&options),
         txn: store::txn_config(&flags.store, &status.memory, collected_below),
     };

@@ -23,11 +23,17 @@ impl From<NodeFlags> for NodeOptions {
     }
 }
 
+/// The default of `--snapshot-rate-mib`.
+pub(super) const SNAPSHOT_RATE_MIB: u64 = 32;
+
 /// The flags of a node that has peers.
 #[derive(Debug, clap::Args)]
 pub(crate) struct PeerOptions {
     #[command(flatten)]
     pub flags: MemberFlags,
+    /// Highest rate at which this node sends one range to another node, in MiB of rows a second.
+    #[arg(long, value_name = "MIB", default_value_t = SNAPSHOT_RATE_MIB, value_parser = clap::value_parser!(u64).range(1..=1 << 20))]
+    pub snapshot_rate_mib: u64,
     /// File through which `meridian cluster partition` disconnects this node from others.
     #[arg(long = partition::FLAG, value_name = "FILE", help_heading = "Testing on one machine")]
     pub partition_file: Option<PathBuf>,
@@ -35,6 +41,6 @@ pub(crate) struct PeerOptions {
 
 impl From<MemberFlags> for PeerOptions {
     fn from(flags: MemberFlags) -> Self {
-        PeerOptions { flags, partition_file: None }
+        PeerOptions { flags, snapshot_rate_mib: SNAPSHOT_RATE_MIB, partition_file: None }
     }
 }

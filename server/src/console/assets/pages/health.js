@@ -18,6 +18,7 @@ const OVERVIEW_PAUSE_MS = 500;
 const OVERVIEW_TIMEOUT_MS = 4000;
 const SQL_PAUSE_MS = 3000;
 const HISTORY_PAUSE_MS = 5000;
+const SURVIVAL_PAUSE_MS = 5000;
 const SEVERITIES = ["critical", "warning", "notice"];
 
 /** The verdict at the top of the page. Its sources refresh separately, so SQL that hangs does not delay news about nodes. */
@@ -78,7 +79,7 @@ function uncheckedProblem(error) {
  */
 function showNodes({ root, signal }, summary) {
   const [map, nodes] = [new Panel("Regions and round trips"), new Panel("Nodes")];
-  root.append(html("div", { class: "columns" }, map.element, historyPanel(signal).element), nodes.element);
+  root.append(html("div", { class: "columns" }, map.element, historyPanel(signal).element), nodes.element, survivalPanel(signal).element);
 
   async function refresh() {
     /** @type {Overview} */
@@ -139,6 +140,21 @@ function nodeTable(nodes, stateOf) {
   ];
   const isHealthy = (/** @type {NodeView} */ node) => Number(stateOf(node).kind === "ok");
   return table(columns, nodes.toSorted((a, b) => isHealthy(a) - isHealthy(b)));
+}
+
+/** @typedef {{topic: string, is_survived: boolean | null, text: string}} Finding */
+
+/** @param {AbortSignal} signal */
+function survivalPanel(signal) {
+  const panel = new Panel("What the cluster survives now");
+  /** @type {import("../table.js").Column<Finding>[]} */
+  const columns = [
+    { title: "Loss", cell: ({ topic, is_survived }) => (is_survived === null ? "" : badge(is_survived ? "ok" : "notice", topic)) },
+    { title: "Effect", kind: "wide", cell: (finding) => finding.text },
+  ];
+  const refresh = async () => panel.show(table(columns, (await request("survival")).findings));
+  poll(signal, SURVIVAL_PAUSE_MS, refresh, (error) => panel.fail(error));
+  return panel;
 }
 
 /** @param {AbortSignal} signal */
