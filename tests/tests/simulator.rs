@@ -124,3 +124,55 @@ fn a_slice_of_seeds() {
     let seeds = std::env::var("MERIDIAN_SIM_SEEDS").ok().and_then(|n| n.parse().ok()).unwrap_or(SEEDS);
     all_right((FIRST..FIRST + seeds).map(Plan::of).collect());
 }
+
+/// Clusters of 3, 5 and 9 nodes lose nodes, a region or a link, and every client that reaches a majority commits within ten seconds.
+#[test]
+fn clients_commit_during_outages() {
+    all_right((1..=16).map(|seed| Plan::with(seed, Overrides { availability: true, ..Overrides::default() })).collect());
+}
+
+/// The timestamp caches are so small that they evict the marks of running transactions.
+#[test]
+fn evicted_reads_still_push_writers() {
+    all_right((1..=4).map(|seed| Plan::with(seed, Overrides { evict: true, ..Overrides::default() })).collect());
+}
+
+/// The seed passes, and fails without the mechanism with a message that contains `words`.
+#[cfg(debug_assertions)]
+fn assert_needs(mechanism: meridian_clock::controls::Mechanism, seed: u64, overrides: Overrides, words: &str) {
+    all_right(vec![Plan::with(seed, overrides.clone())]);
+    let report = run(Plan::with(seed, Overrides { controls: vec![mechanism], ..overrides }), false);
+    assert!(report.wrong.iter().any(|what| what.contains(words)), "{report}\n  replay: {}", report.plan.replay());
+}
+
+#[cfg(debug_assertions)]
+mod controls_of_large_clusters {
+    use meridian_clock::controls::Mechanism;
+    use meridian_tests::sim::Outage;
+
+    use super::*;
+
+    fn outage(nodes: usize, outage: Outage, ranges: usize) -> Overrides {
+        Overrides { availability: true, nodes: Some(nodes), outage: Some(outage), ranges: Some(ranges), ..Overrides::default() }
+    }
+
+    #[test]
+    fn system_replication() {
+        assert_needs(Mechanism::SystemReplication, 1, outage(5, Outage::Nodes, 3), "[availability]");
+    }
+
+    #[test]
+    fn relays() {
+        assert_needs(Mechanism::Relays, 2, outage(9, Outage::Link, 3), "[availability]");
+    }
+
+    #[test]
+    fn election_pacing() {
+        assert_needs(Mechanism::ElectionPacing, 1, outage(3, Outage::Nodes, 300), "[availability]");
+    }
+
+    #[test]
+    fn evicted_reads() {
+        assert_needs(Mechanism::EvictedReads, 1, Overrides { evict: true, faults: Some(Vec::new()), ..Overrides::default() }, "");
+    }
+}

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use meridian_clock::controls::Mechanism;
-use meridian_tests::sim::{Fault, Level, Overrides, Plan, Report, run, shrink, simulated_millis, watch_panics};
+use meridian_tests::sim::{Fault, Level, Outage, Overrides, Plan, Report, run, shrink, simulated_millis, watch_panics};
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::FormatTime;
 
@@ -32,7 +32,8 @@ simulate [--seeds N] [--first S] [--threads T] [--until-found] [--no-shrink] [--
 simulate --seed S [--log FILTER] [--trace]
     one seed, with its story
 Instead of what the seed says: --nodes N  --clients N  --keys N  --millis N  --slow SHARE  --ttl MILLIS  --faults A,B|none  --strikes 1,2|none
-    --clock-error MILLIS  --narrow  --early  --counters  --wishes  --ahead  --spill  --changes
+    --clock-error MILLIS  --narrow  --early  --counters  --wishes  --ahead  --spill  --changes  --evict
+With one long outage on 3, 5 or 9 nodes, during which clients must commit: --availability [--outage nodes|region|link|pause] [--ranges N]
 With SQL sessions instead of key-value clients: --sql [--scenarios A,B] [--level rc|rr|ser]
 With a mechanism of the protocol taken out (debug builds): --without CONTROL (may be repeated)";
 
@@ -95,6 +96,10 @@ fn options() -> anyhow::Result<Option<Options>> {
             "--ahead" => plan.ahead = true,
             "--spill" => plan.spill = true,
             "--changes" => plan.changes = true,
+            "--evict" => plan.evict = true,
+            "--availability" => plan.availability = true,
+            "--outage" => plan.outage = Some(Outage::named(&value()?).context("--outage wants nodes, region, link or pause")?),
+            "--ranges" => plan.ranges = Some(value()?.parse::<std::num::NonZeroU16>()?.get().into()),
             "--sql" => plan.sql = true,
             "--scenarios" => plan.scenarios = Some(list(&value()?, |word| Some(word.to_owned()))?),
             "--level" => plan.level = Some(Level::named(&value()?).context("--level wants rc, rr or ser")?),
@@ -108,6 +113,13 @@ fn options() -> anyhow::Result<Option<Options>> {
     anyhow::ensure!(
         !(*sql && (*counters || *wishes || *ahead || *changes)),
         "--counters, --wishes, --ahead and --changes are for key-value clients"
+    );
+    let Overrides { availability, outage, ranges, faults, nodes, .. } = &options.overrides;
+    anyhow::ensure!(*availability || (outage.is_none() && ranges.is_none()), "--outage and --ranges need --availability");
+    let is_in_conflict = *sql || *wishes || faults.is_some() || nodes.is_some_and(|nodes| nodes < 3);
+    anyhow::ensure!(
+        !(*availability && is_in_conflict),
+        "--availability needs three nodes or more, and excludes --sql, --wishes and --faults"
     );
     // One seed with its story is not made smaller: it is looked at.
     options.shrink &= options.log.is_none();

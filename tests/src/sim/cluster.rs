@@ -4,13 +4,15 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::{self, Control, Mechanism};
 use meridian_clock::{Entropy, Rng, SimulatedClock, Timestamp};
 use meridian_replication::api::{NodeId, RangeAdmin as _, RangeDescriptor, RangeHost as _, RangeId, ReplicaRole};
+use meridian_replication::span_config::SYSTEM_END;
 use meridian_replication::transport::LatencyMatrix;
 use meridian_replication::transport::simulated::{SimulatedNetwork, SimulatedOptions};
 use meridian_storage::engine::{Reader as _, Space};
 use meridian_storage::memory::MemoryEngine;
+use meridian_storage::{Span, Version};
 use meridian_txn::api::Kv;
 use parking_lot::Mutex;
 use rand::Rng as _;
@@ -27,6 +29,9 @@ use super::signal::{Signal, Watcher};
 
 /// Where simulated time begins: 2025-01-01T00:00:00Z.
 const START_UNIX_NANOS: u64 = 1_735_689_600_000_000_000;
+
+/// The voters that system ranges must have on so many nodes or more.
+const SYSTEM_VOTERS: usize = 5;
 
 /// A simulated cluster.
 pub struct Cluster {
@@ -288,8 +293,23 @@ impl Cluster {
 
     /// Whether every range has all its replicas and nothing is being changed.
     pub fn settled(&self) -> Result<(), String> {
-        let wanted = self.plan.replication_factor.min(self.plan.nodes);
-        for (range, _) in self.served()? {
+        self.settled_with(&Span::new("", ""), self.plan.replication_factor)
+    }
+
+    /// The same, with one `table` that wants so many `voters`.
+    pub fn settled_with(&self, table: &Span, voters: usize) -> Result<(), String> {
+        let ordinary = self.plan.replication_factor.min(self.plan.nodes);
+        let has_more = ordinary > 1 && self.plan.nodes >= SYSTEM_VOTERS && !Mechanism::SystemReplication.is_off();
+        for (range, process) in self.served()? {
+            let is_raised = has_more && range.span.start[..] < *SYSTEM_END && process.kv.version().allows(Version::LARGE_CLUSTERS);
+            let wanted = match is_raised {
+                true if range.span.end[..] > *SYSTEM_END && ordinary < SYSTEM_VOTERS => {
+                    return Err(format!("{} holds tables and system data", range.id));
+                }
+                true => voters.max(SYSTEM_VOTERS),
+                false if table.contains(&range.span.start) => voters,
+                false => ordinary,
+            };
             if range.replicas.len() != wanted || range.replicas.iter().any(|r| r.role != ReplicaRole::Voter) {
                 return Err(format!("{} has the replicas {:?}", range.id, range.replicas));
             }

@@ -13,6 +13,7 @@
 //!   wishes     tables that want their ranges elsewhere, again and again
 //!   changes    a client that polls for changes, as the backup archive does
 //!   ingest     a client that writes rows, as a restore does
+//!   availability   outages that the placement promises to survive, and clients that must commit meanwhile
 //!   merges     neighbouring ranges that become one
 //!   sql        SQL sessions instead of key-value clients, with workloads and checkers of their own
 //! ```
@@ -23,6 +24,7 @@
 mod ahead;
 mod aimed;
 mod archive;
+mod availability;
 mod changes;
 mod checker;
 mod client;
@@ -58,6 +60,7 @@ use meridian_storage::{Reader, mvcc};
 use meridian_txn::api::{Kv, KvError};
 use tokio::time::{Instant, sleep, timeout};
 
+pub use availability::{Outage, Placement, Scenario};
 use checker::Versions;
 use client::Client;
 use cluster::Cluster;
@@ -156,8 +159,8 @@ async fn observe(cluster: Arc<Cluster>) -> String {
         if report::has_panicked() {
             return "something has panicked".into();
         }
-        // Leases are the subject of the key-value runs. With SQL the time is better spent on statements.
-        sleep(Duration::from_millis(if cluster.plan.has_sql() { 20 } else { 1 })).await;
+        // Leases are the subject of the key-value runs. With SQL or nine nodes the time is better spent on those.
+        sleep(Duration::from_millis(if cluster.plan.has_sql() || cluster.plan.availability.is_some() { 20 } else { 1 })).await;
     }
 }
 
@@ -170,6 +173,9 @@ async fn run_phases(cluster: &Arc<Cluster>) -> Result<(), String> {
         return Err("this simulator was built without the feature `sql`".into());
     }
     come_up(cluster).await?;
+    if let Some(scenario) = &cluster.plan.availability {
+        availability::prepare(cluster, scenario).await?;
+    }
     let stop = Signal::new(false);
     let mut clients = Vec::new();
     let mut tasks = Vec::new();
@@ -188,7 +194,10 @@ async fn run_phases(cluster: &Arc<Cluster>) -> Result<(), String> {
     let backups = || (tokio::spawn(changes::poll(cluster.clone(), stop.watch())), tokio::spawn(ingest::run(cluster.clone(), stop.watch())));
     let backups = cluster.plan.overrides.changes.then(backups);
     let wishful = cluster.plan.wishes.then(|| tokio::spawn(wishes::run(cluster.clone())));
-    let _ = timeout(cluster.plan.duration, nemesis::run(cluster.clone())).await;
+    match &cluster.plan.availability {
+        Some(scenario) => availability::run(cluster, scenario).await,
+        None => _ = timeout(cluster.plan.duration, nemesis::run(cluster.clone())).await,
+    }
     wishful.into_iter().for_each(|wishful| wishful.abort());
     nemesis::heal(cluster).await;
     let healed = Instant::now();

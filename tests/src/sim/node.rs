@@ -30,6 +30,9 @@ use super::{merges, wishes};
 /// How often the first range's descriptor is offered to the registry.
 const FIRST_RANGE_INTERVAL: Duration = Duration::from_millis(200);
 
+/// With this many bytes for all timestamp caches, the marks of running transactions are evicted.
+const TINY_TIMESTAMP_CACHES: usize = 2 << 10;
+
 /// What outlives a process: its machine.
 pub struct Machine {
     /// Where its process listens, unless it has moved.
@@ -135,6 +138,9 @@ impl Process {
             tasks: tasks.clone(),
         };
         let kv = Node::start(&leaseholders, foundation, txn_config(plan));
+        if plan.overrides.evict {
+            kv.limit_timestamp_caches(TINY_TIMESTAMP_CACHES);
+        }
         if !plan.has_sql() {
             kv.register_programs(Arc::new(AsTheyAre));
         }

@@ -11,6 +11,11 @@ use meridian_clock::{Entropy, Rng};
 use rand::Rng as _;
 use rand::seq::IndexedRandom as _;
 
+use super::availability::{Outage, Scenario};
+
+/// The longest pause of the usual clients in a run that checks availability. Its time goes to the probes.
+const THINK_BESIDE_PROBES: Duration = Duration::from_millis(1500);
+
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fault {
@@ -250,6 +255,8 @@ pub struct Plan {
     pub ahead: Vec<&'static str>,
     /// How far.
     pub closed_lead: Duration,
+    /// One long outage takes the place of the nemesis. Only on demand.
+    pub availability: Option<Scenario>,
     /// Mechanisms that are switched off.
     pub controls: Vec<Mechanism>,
     /// What was asked for instead of what the seed says.
@@ -291,6 +298,14 @@ pub struct Overrides {
     pub spill: bool,
     /// A client polls for changes, and another ingests rows.
     pub changes: bool,
+    /// With timestamp caches that evict all the time.
+    pub evict: bool,
+    /// With one long outage, during which clients must commit.
+    pub availability: bool,
+    /// Which outage.
+    pub outage: Option<Outage>,
+    /// Ranges of the table that those clients write.
+    pub ranges: Option<usize>,
     /// With SQL sessions instead of key-value clients.
     pub sql: bool,
     /// Which scenarios they run.
@@ -355,6 +370,18 @@ impl fmt::Display for Overrides {
         if self.changes {
             write!(f, " --changes")?;
         }
+        if self.evict {
+            write!(f, " --evict")?;
+        }
+        if self.availability {
+            write!(f, " --availability")?;
+        }
+        if let Some(outage) = self.outage {
+            write!(f, " --outage {outage:?}")?;
+        }
+        if let Some(ranges) = self.ranges {
+            write!(f, " --ranges {ranges}")?;
+        }
         if self.sql {
             write!(f, " --sql")?;
         }
@@ -376,6 +403,21 @@ impl Plan {
 
     /// The plan of `seed`, changed.
     pub fn with(seed: u64, overrides: Overrides) -> Plan {
+        if !overrides.availability {
+            return Plan::draw(seed, overrides);
+        }
+        let scenario = Scenario::draw(seed, overrides.nodes, overrides.outage, overrides.ranges);
+        let calm = Overrides {
+            nodes: Some(scenario.nodes),
+            faults: Some(Vec::new()),
+            clients: overrides.clients.or(Some(1)),
+            ..overrides.clone()
+        };
+        let (regions, availability) = (scenario.regions, Some(scenario));
+        Plan { regions, replication_factor: 3, think: THINK_BESIDE_PROBES, availability, overrides, ..Plan::draw(seed, calm) }
+    }
+
+    fn draw(seed: u64, overrides: Overrides) -> Plan {
         let mut rng = Entropy::seeded(seed).fork("plan").rng();
         let drawn = if rng.random_bool(0.7) { 3 } else { 5 };
         let nodes = overrides.nodes.unwrap_or(drawn);
@@ -443,6 +485,7 @@ impl Plan {
             wishes: overrides.wishes,
             ahead,
             closed_lead,
+            availability: None,
             controls: overrides.controls.clone(),
             overrides,
         }

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::cluster::Cluster;
 use super::plan::{Fault, Plan};
-use super::{checker, tally};
+use super::{Scenario, checker, tally};
 
 thread_local! {
     static PANICS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
@@ -155,6 +155,9 @@ impl fmt::Display for Report {
         if let Some(ttl) = self.plan.ttl {
             let (versions, outlived) = self.collected;
             write!(f, ", TTL {} ms: {versions} versions collected, {outlived} transactions outlived it", ttl.as_millis())?;
+        }
+        if let Some(Scenario { regions, placement, outage, ranges, .. }) = self.plan.availability {
+            write!(f, ", outage {outage:?} in {regions} regions with {ranges} ranges placed {placement:?}")?;
         }
         if self.merges > 0 {
             write!(f, ", {} merges", self.merges)?;
