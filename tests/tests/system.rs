@@ -28,6 +28,7 @@ mod follow_load;
 mod follower_reads;
 mod founding;
 mod fuzz;
+mod growth;
 mod heavy;
 mod import;
 mod isolation;
