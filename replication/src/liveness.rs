@@ -50,7 +50,8 @@
 //! mark after a restart is as much further ahead. If such a range has had other voters, the former self may have served up to their promises. Then the
 //! low-water mark is at or above the end of the silence.
 //!
-//! All nodes must be configured with the same duration. A promise longer than our own duration is not counted.
+//! All nodes must be configured with the same duration. A promise longer than our own duration is not counted. Of one that a false alarm has
+//! lengthened, only the ordinary reach is counted. It still keeps the epoch, so the lease goes on with the next message.
 //!
 //! **Who else misses the leader.** Each message also names the peers that its sender has not heard of lately. When a leader's promises lapse, a follower
 //! may know from these words that a majority misses the leader. Then it campaigns at once. Otherwise it might be alone with its impression, and asks for
@@ -58,6 +59,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use meridian_clock::controls::{self, Control};
@@ -266,6 +268,7 @@ pub(crate) struct Peers {
     /// Neither votes nor campaigns until `earliest` has passed this.
     silent_until: Timestamp,
     reach: Reach,
+    allows_margins: AtomicBool,
     entropy: Entropy,
     peers: RwLock<BTreeMap<NodeId, Arc<Peer>>>,
 }
@@ -278,7 +281,7 @@ impl Peers {
         let silent_until = clock.now().latest.plus(reach.farthest());
         // The clock separates this process from its predecessor even if both were handed the same seed.
         let incarnation = (entropy.rng().random::<u64>() ^ clock.now().latest.as_raw()) | 1;
-        Peers { clock, config, incarnation, silent_until, reach, entropy, peers: RwLock::default() }
+        Peers { clock, config, incarnation, silent_until, reach, allows_margins: AtomicBool::new(false), entropy, peers: RwLock::default() }
     }
 
     /// How far promises reach.
@@ -330,6 +333,11 @@ impl Peers {
         quorum_end(std::iter::once(Timestamp::MAX).chain(promised).collect())
     }
 
+    /// From now on false alarms lengthen promises. Binaries before cluster version 10 would count more of them than their silence covers.
+    pub(crate) fn allow_margins(&self) {
+        self.allows_margins.store(true, Ordering::Relaxed);
+    }
+
     /// What to tell `node` now.
     pub(crate) fn message(&self, node: NodeId, at: Instant, closed: &Closed, refuses_you: bool) -> LivenessMessage {
         let peer = self.peer(node);
@@ -338,6 +346,7 @@ impl Peers {
             let age = seen.heard.map(|heard| at.saturating_duration_since(heard));
             (age, seen.incarnation, seen.width, seen.false_alarms.margin(at), seen.closed_upto)
         };
+        let margin = if self.allows_margins.load(Ordering::Relaxed) { margin } else { Duration::ZERO };
         let position = if ours == self.incarnation { (stream, upto) } else { (0, 0) };
         let delta = (to_incarnation != 0).then(|| closed.feed.delta(node, to_incarnation, position)).flatten();
         let age = age.filter(|age| *age <= self.config.suspect);
@@ -415,6 +424,10 @@ impl Peers {
             && message.to_incarnation == self.incarnation
             && message.duration_micros <= ours
         {
+            // A false alarm lengthens the promise on one side only. This node's silence after a restart must outlast all that it has counted.
+            let now = self.clock.now();
+            let widths = now.latest.since(now.earliest) + Duration::from_micros(message.width_micros);
+            let until = until.min(now.latest.plus(self.reach.of(widths, Duration::ZERO, at)));
             let mut received = peer.received.write();
             match received.iter_mut().find(|(e, _)| *e == epoch) {
                 Some(entry) => entry.1 = entry.1.max(until),
@@ -462,6 +475,17 @@ pub(crate) fn quorum_end(mut promised: SmallVec<[Timestamp; 8]>) -> Timestamp {
 mod tests {
     use super::*;
     use crate::transport::simulated::SimulatedTime;
+
+    #[tokio::test(start_paused = true)]
+    async fn no_more_of_a_promise_counts_than_the_silence_after_a_restart_covers() {
+        let clock = Clock::new(SimulatedTime::start().clock(Duration::ZERO)).unwrap();
+        let start = || Peers::new(clock.clone(), LivenessConfig::default(), Duration::ZERO, &Entropy::seeded(1));
+        let peers = start();
+        let own = peers.message(NodeId(2), Instant::now(), &Closed::default(), false);
+        let promise = Some((5, clock.now().latest.plus(Duration::from_secs(2))));
+        peers.heard(NodeId(2), &LivenessMessage { promise, to_incarnation: own.incarnation, ..own }, Instant::now());
+        assert_eq!(peers.peer(NodeId(2)).promised(5), start().silent_until());
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_long_promise_binds_through_many_withdrawals() {

@@ -47,8 +47,11 @@ impl StoreUsage {
         tables.retain(|(_, count)| *count > 1);
         tables.sort_by_key(|(_, count)| Reverse(*count));
         tables.truncate(TABLES_MAX);
-        let (available, reserve) = (space.map(|space| space.available), space.map_or(0, |space| space.reserve));
-        StoreUsage { bytes, available, reserve, tables: tables.into_iter().collect() }
+        StoreUsage { bytes, tables: tables.into_iter().collect(), ..StoreUsage::default() }.with_space(space)
+    }
+
+    pub(crate) fn with_space(self, space: Option<DiskSpace>) -> Self {
+        StoreUsage { available: space.map(|space| space.available), reserve: space.map_or(0, |space| space.reserve), ..self }
     }
 
     /// The replicas of a table. `None`: the store has not reported it, and may have many.

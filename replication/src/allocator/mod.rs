@@ -15,6 +15,7 @@ pub(crate) mod balance;
 mod decommission;
 pub mod demand;
 pub(crate) mod fit;
+mod system;
 
 use std::cmp::Reverse;
 
@@ -22,6 +23,7 @@ use self::balance::{Footprint, Imbalance, Stores};
 pub use self::decommission::can_spare;
 use self::demand::{Afar, Demand};
 use self::fit::{Misfit, Wanted};
+pub(crate) use self::system::system_voters;
 use crate::api::{Locality, NodeId, RangeDescriptor, ReplicaRole};
 use crate::node_status::{Duty, Health, NodeStatus};
 use crate::span_config::SpanConfig;
@@ -36,8 +38,6 @@ const TIER_WEIGHT: u64 = 256;
 const REQUESTS_A_LEASE: u64 = 1_000;
 const REQUESTS_A_REPLICA: u64 = 5_000;
 
-/// System ranges have at least this many voters, if there are nodes for them.
-const SYSTEM_VOTERS_MIN: usize = 5;
 /// The [`Decision::gap`] of a replica on a nearly full node.
 const GAP_OF_FULL_NODE: u64 = 1 << 32;
 
@@ -201,18 +201,12 @@ pub(crate) fn decide(
         return action.into();
     }
     let swap = view.improve();
-    if let Some(needed) = swap.filter(|swap| swap.gap == 0) {
+    if let Some(needed) = swap.filter(|swap| swap.gap == 0 || swap.gap == GAP_OF_FULL_NODE) {
         return needed;
     }
     let better = view.prefer().or_else(|| view.tend_silent()).map(Decision::from).or(swap);
     let for_load = || view.follow_load().or_else(|| view.bring_near()).or_else(|| view.balance_lease());
     better.unwrap_or_else(|| for_load().unwrap_or(Action::Nothing).into())
-}
-
-/// The voters of system ranges: as many as any table wants (`most_voters`) and at least five, as far as the nodes allow that are there to stay.
-pub(crate) fn system_voters(nodes: &[Candidate], policy: &Policy, most_voters: usize) -> usize {
-    let staying = nodes.iter().filter(|node| node.health != Health::Dead && node.duty != Duty::Leaving).count();
-    attainable(most_voters.max(SYSTEM_VOTERS_MIN), staying).max(policy.replication_factor)
 }
 
 /// How many voters a range can have on so many nodes: as many as wanted, else the next lower odd number (an even one survives no more).
@@ -488,7 +482,7 @@ impl View<'_> {
             return 0;
         }
         if self.stores.is_nearly_full(remove) {
-            // This overrides the load, which cannot bring a replica or a lease back to such a node.
+            // This goes before the load and before the preferred place of the lease, so neither brings the lease back first.
             return GAP_OF_FULL_NODE;
         }
         let (full, empty) = (self.fullness(remove), self.fullness(add));

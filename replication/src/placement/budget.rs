@@ -27,6 +27,8 @@ pub(super) struct Budget {
     copies: u64,
     /// Of all kinds, urgent ones too.
     large_copies: u64,
+    /// So many of those are kept for urgent ones.
+    kept_for_repairs: u64,
     lease_moves: u64,
     /// For balance: how many replicas may move, and how many do.
     replica_moves: (u64, u64),
@@ -39,7 +41,14 @@ impl Budget {
     /// A budget without moves for balance.
     pub fn new(concurrency: usize, running_large_copies: usize) -> Self {
         let large_copies = concurrency.max(1).saturating_sub(running_large_copies) as u64;
-        Budget { splits: concurrency as u64, copies: (concurrency * COPIES_PER_SLOT) as u64, large_copies, ..Budget::default() }
+        let kept_for_repairs = concurrency as u64 / 2;
+        Budget {
+            kept_for_repairs,
+            splits: concurrency as u64,
+            copies: (concurrency * COPIES_PER_SLOT) as u64,
+            large_copies,
+            ..Budget::default()
+        }
     }
 
     /// Adds up to `most` moves for balance, of replicas and of leases each.
@@ -60,6 +69,13 @@ impl Budget {
     /// Charges a step, or returns `None` if it must wait. `gap`: see [`crate::allocator::Decision`].
     pub fn admit(&mut self, planned: &Planned, gap: u64) -> Option<Priority> {
         let large_copies = self.large_copies.checked_sub(planned.is_large_copy().into())?;
+        let is_optional = matches!(
+            planned.step,
+            Step::Place(Action::Replace { why: Why::Balance | Why::Load | Why::Wish | Why::Spread, .. } | Action::AddNonVoter(_))
+        );
+        if is_optional && planned.is_large_copy() && large_copies < self.kept_for_repairs {
+            return None;
+        }
         let take = |left: &mut u64, priority: Priority| left.checked_sub(1).inspect(|less| *left = *less).map(|_| priority);
         let priority = match planned.step {
             Step::Border(_) | Step::Halve(_) | Step::Merge => take(&mut self.splits, Priority::Urgent),
@@ -77,5 +93,23 @@ impl Budget {
         }?;
         self.large_copies = large_copies;
         Some(priority)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::allocator::balance::Footprint;
+    use crate::api::RangeId;
+
+    #[test]
+    fn optional_copies_leave_room_for_repairs() {
+        let mut budget = Budget::new(4, 1);
+        let mut admits = |why: Why| {
+            let (step, footprint) =
+                (Step::Place(Action::Replace { add: NodeId(1), remove: NodeId(2), why }), Footprint { bytes: 1 << 30, table: [0; 5] });
+            budget.admit(&Planned { range: RangeId(1), step, footprint }, 0).is_some()
+        };
+        assert_eq!([Why::Wish, Why::Wish, Why::Dead, Why::Dead, Why::Dead].map(&mut admits), [true, false, true, true, false]);
     }
 }

@@ -48,7 +48,7 @@ use crate::store_usage::table_of;
 const MERGE_AGAIN: u32 = 24;
 /// How long a pass waits for one step before it starts the next.
 const STEP_WAIT: Duration = Duration::from_secs(1);
-/// Passes that find work keep this distance for each range, so that deciding takes a small share of a processor.
+/// Passes keep this distance for each range, up to a few intervals, so that they take a small share of a processor.
 const PAUSE_PER_RANGE: Duration = Duration::from_micros(100);
 
 /// How the queue works.
@@ -243,7 +243,8 @@ impl ReplicateQueue {
     async fn pass(self: &Arc<Self>) -> Duration {
         let (mut ranges, interval) = (self.admin.leaseholder_ranges(), self.options.interval);
         // A pass that found work is followed by another one soon: most ranges need more than one step.
-        let short_pause = (PAUSE_PER_RANGE * ranges.len() as u32).clamp(interval / 10, interval);
+        let for_ranges = PAUSE_PER_RANGE * ranges.len() as u32;
+        let (short_pause, interval) = (for_ranges.clamp(interval / 10, interval), for_ranges.clamp(interval, interval * 3));
         let (asked, mut forecast) = self.exchange_loads(&ranges);
         let knows_wishes = self.update_wishes(&forecast.nodes);
         if !knows_wishes {

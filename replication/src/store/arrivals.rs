@@ -118,17 +118,18 @@ impl Arrivals {
         self.changed.notify_waiters();
     }
 
-    /// Takes the snapshot of `range` once all pieces before `number` are written. Their calls run on tasks of their own, in any order.
-    async fn take_in_turn(&self, range: RangeId, sender: (NodeId, ReplicaId), number: u64) -> Option<Box<Incoming>> {
+    /// Takes the snapshot of `range` once all pieces before `number` are written, or without a number between any two. Their calls run on tasks of
+    /// their own, in any order.
+    async fn take_in_turn(&self, range: RangeId, sender: (NodeId, ReplicaId), number: Option<u64>) -> Option<Box<Incoming>> {
         let is_meant = |incoming: &Incoming| (incoming.from, incoming.replica) == sender;
         loop {
             let changed = self.changed.notified();
-            if let Some(incoming) = self.take(range, |incoming| is_meant(incoming) && incoming.next == number) {
+            if let Some(incoming) = self.take(range, |incoming| is_meant(incoming) && number.is_none_or(|number| incoming.next == number)) {
                 return Some(incoming);
             }
             let may_come = match self.slots.lock().get(&range)? {
                 Slot::Busy => true,
-                Slot::Waiting(incoming) => is_meant(incoming) && incoming.next <= number,
+                Slot::Waiting(incoming) => is_meant(incoming) && number.is_none_or(|number| incoming.next <= number),
             };
             if !may_come || tokio::time::timeout(ABANDONED, changed).await.is_err() {
                 return None;
@@ -195,7 +196,7 @@ impl Handler for SnapshotReceiver {
             }
             SnapshotMessage::Chunk { range, to, number, bytes } => self.piece(from, (range, to), number, || decode_chunk(&bytes)).await?,
             SnapshotMessage::End { range, to, pieces, crc, applied } => self.end(from, range, to, pieces, crc, applied).await?,
-            SnapshotMessage::Abort { range, to } => self.abort(from, range, to),
+            SnapshotMessage::Abort { range, to } => self.abort(from, range, to).await,
         }
         Ok(Bytes::new())
     }
@@ -293,7 +294,7 @@ impl SnapshotReceiver {
         rows: impl FnOnce() -> Result<(Space, Pairs), String>,
     ) -> Result<(), String> {
         let arrivals = &self.0.arrivals;
-        let current = arrivals.take_in_turn(range, (from, to), number).await;
+        let current = arrivals.take_in_turn(range, (from, to), Some(number)).await;
         let mut current = current.ok_or_else(|| format!("{range}: piece {number} is not expected"))?;
         let written = on_disk(|| rows().and_then(|(space, pairs)| self.write_piece(&mut current, space, pairs)));
         arrivals.put_back(range, current);
@@ -320,8 +321,8 @@ impl SnapshotReceiver {
         self.0.engine.apply(&batch).map_err(|e| e.to_string())
     }
 
-    fn abort(&self, from: NodeId, range: RangeId, to: ReplicaId) {
-        if self.0.arrivals.take(range, |i| i.from == from && i.replica == to).is_some() {
+    async fn abort(&self, from: NodeId, range: RangeId, to: ReplicaId) {
+        if self.0.arrivals.take_in_turn(range, (from, to), None).await.is_some() {
             give_up(&self.0, range);
         }
     }

@@ -9,6 +9,7 @@ use meridian_clock::Timestamp;
 use meridian_storage::Version;
 use meridian_storage::engine::{Batch, Reader, Space, StorageError};
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 use super::codec;
 use super::context::Context;
@@ -19,6 +20,7 @@ use crate::api::{RangeId, RangeReplica, ReplicaId};
 const STEP: Duration = Duration::from_secs(1);
 /// With many replicas the step is longer, so that the record costs about 20 kB a second at most.
 const STEP_FOR_EACH_REPLICA: Duration = Duration::from_millis(1);
+const LOOKS_PER_STEP: u32 = 3;
 
 /// The entries of `replica` up to `index` are committed, and hold every write at or below `closed`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,11 +40,14 @@ pub(super) fn read(reader: &dyn Reader) -> Result<ClosedRecord, StorageError> {
 
 /// Adds a new record to `batch` if the stored one is outdated.
 pub(super) fn renew(ctx: &Context, batch: &mut Batch) -> Result<(), StorageError> {
-    if !ctx.transport.version().allows(Version::STORED_CLOSED_TIMESTAMPS) {
+    let (now, mut due) = (Instant::now(), ctx.closed_record_due.lock());
+    if !ctx.transport.version().allows(Version::STORED_CLOSED_TIMESTAMPS) || due.is_some_and(|due| now < due) {
         return Ok(());
     }
     let (stored, handles) = (read(&*ctx.engine)?, ctx.map.read().all().cloned().collect::<Vec<_>>());
     let step = STEP.max(STEP_FOR_EACH_REPLICA * handles.len() as u32);
+    // A look decodes the whole record.
+    *due = (step > STEP).then(|| now + step / LOOKS_PER_STEP);
     let (mut record, mut is_outdated) = (ClosedRecord::new(), false);
     for handle in handles {
         // In this order: the timestamp then holds for the index, which only rises.

@@ -119,6 +119,10 @@ impl ReplicaMap {
         self.by_id.values()
     }
 
+    pub(crate) fn count(&self) -> usize {
+        self.by_id.len()
+    }
+
     /// All replicas with their first keys, in the order of those.
     pub(crate) fn by_key(&self) -> impl Iterator<Item = (&Key, &Arc<ReplicaHandle>)> {
         self.by_start.iter().filter_map(|(start, (_, range))| Some((start, self.by_id.get(range)?)))
@@ -280,6 +284,9 @@ pub(crate) struct Context {
     /// Bounds the snapshots on their way out.
     pub sending: super::snapshot::Permits,
     pub flushes: super::flush::Flushes,
+    pub usage: super::sizes::CachedUsage,
+    /// When the record of closed timestamps is next looked at.
+    pub closed_record_due: Mutex<Option<tokio::time::Instant>>,
     pub lags: super::lag::Lags,
     pub processor: super::pacing::SimulatedProcessor,
     pub incarnations: std::sync::atomic::AtomicU64,

@@ -136,6 +136,9 @@ async fn housekeeping(ctx: Arc<Context>, shared: Arc<Mutex<Shared>>) {
         let due = ticks.tick().await;
         let now = Instant::now();
         shared.lock().last_run = now;
+        if ctx.transport.version().allows(Version::LARGE_CLUSTERS) {
+            ctx.peers.allow_margins();
+        }
         ctx.lags.expire();
         ctx.lags.note(ctx.node, now.saturating_duration_since(due));
         arrivals::expire(&ctx);

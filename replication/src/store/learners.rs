@@ -71,6 +71,10 @@ impl CatchUp {
 
 impl Replica {
     pub(crate) fn wait_caught_up(&mut self, replica: ReplicaId, done: oneshot::Sender<Result<(), AdminError>>) {
+        // Only a leader looks after those who wait.
+        if !self.is_leader() || self.broken {
+            return drop(done.send(Err(self.not_leaseholder().into())));
+        }
         self.wake();
         self.followers.waiting.push(CatchUp {
             replica,

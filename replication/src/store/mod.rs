@@ -227,6 +227,8 @@ impl Store {
             arrivals: Arrivals::default(),
             sending: snapshot::Permits::for_sending(),
             flushes: Default::default(),
+            usage: Default::default(),
+            closed_record_due: Mutex::default(),
             lags: Default::default(),
             processor: Default::default(),
             incarnations: AtomicU64::new(1),
@@ -407,7 +409,7 @@ impl RangeAdmin for Store {
     }
 
     fn replica_count(&self) -> u64 {
-        self.ctx.map.read().all().count() as u64
+        self.ctx.map.read().count() as u64
     }
 
     fn usage(&self) -> Option<StoreUsage> {

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use meridian_storage::engine::StorageError;
 use meridian_storage::{Key, Span, mvcc};
+use parking_lot::Mutex;
 use tokio::time::MissedTickBehavior;
 
 use super::context::Context;
@@ -37,6 +38,10 @@ impl Size {
     }
 }
 
+/// The sum of all sizes, and the value of `Context::membership` at which it was taken. Placement asks for it every second.
+#[derive(Debug, Default)]
+pub(crate) struct CachedUsage(Mutex<Option<(u64, StoreUsage)>>);
+
 pub(super) fn measure(ctx: &Context, handle: &ReplicaHandle) {
     let flushed = handle.size.flushed.load(Ordering::Relaxed);
     match mvcc::stored_bytes(&*ctx.engine, &handle.descriptor().span) {
@@ -50,9 +55,10 @@ pub(super) fn measure(ctx: &Context, handle: &ReplicaHandle) {
 
 /// What the store holds, by the last measurements, and how much more its disk takes.
 pub(super) fn usage(ctx: &Context) -> StoreUsage {
-    let space = ctx.engine.disk_space();
-    let map = ctx.map.read();
-    StoreUsage::of(map.by_key().map(|(start, handle)| (&start[..], handle.size.bytes())), space)
+    let (space, membership, mut cached) = (ctx.engine.disk_space(), ctx.membership.load(Ordering::Relaxed), ctx.usage.0.lock());
+    let sum = || StoreUsage::of(ctx.map.read().by_key().map(|(start, handle)| (&start[..], handle.size.bytes())), None);
+    let usage = cached.take().filter(|(taken_at, _)| *taken_at == membership).map_or_else(sum, |(_, usage)| usage);
+    cached.insert((membership, usage)).1.clone().with_space(space)
 }
 
 /// Runs for as long as the store does.
@@ -72,6 +78,7 @@ pub(super) async fn run(ctx: Arc<Context>) {
                 split_if_too_large(&ctx, &handle).await;
             }
         }
+        *ctx.usage.0.lock() = None;
     }
 }
 

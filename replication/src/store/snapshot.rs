@@ -48,6 +48,9 @@ const COMPRESSED_ROWS: u8 = 1;
 /// A chunk ends with the row that fills it, and no row is larger than a message.
 const CHUNK_BYTES_MAX: usize = 2 * BODY_BYTES_MAX;
 
+/// The rows of one chunk. In memory each takes far more than its bytes if it is tiny.
+pub(super) const CHUNK_ROWS_MAX: usize = 1 << 18;
+
 pub(super) type Pairs = Vec<(Bytes, Bytes)>;
 
 /// Limits the snapshots that a node sends or receives at once. Small ranges have permits of their own, so that they never wait for large ones.
@@ -79,7 +82,10 @@ pub(super) fn encode_chunk(space: Space, pairs: &Pairs) -> Bytes {
 }
 
 pub(super) fn decode_chunk(chunk: &[u8]) -> Result<(Space, Pairs), String> {
-    let rows = |bytes: &[u8]| from_bytes(bytes, "snapshot chunk").map_err(|error| error.to_string());
+    let rows = |bytes: &[u8]| match postcard::take_from_bytes::<(Space, usize)>(bytes) {
+        Ok(((_, count), _)) if count > CHUNK_ROWS_MAX => Err(format!("snapshot chunk of {count} rows")),
+        _ => from_bytes(bytes, "snapshot chunk").map_err(|error| error.to_string()),
+    };
     match chunk.split_first() {
         Some((&PLAIN_ROWS, plain)) => rows(plain),
         Some((&COMPRESSED_ROWS, sized)) => match sized.split_first_chunk().map(|(length, block)| (u32::from_le_bytes(*length), block)) {

@@ -16,7 +16,7 @@ use super::codec::to_bytes;
 use super::context::{Context, on_disk};
 use super::layout;
 use super::replica::SnapshotOrder;
-use super::snapshot::{Pairs, RECEIVER_BUSY, RECEIVER_FULL, SnapshotMessage, encode_chunk, feed};
+use super::snapshot::{CHUNK_ROWS_MAX, Pairs, RECEIVER_BUSY, RECEIVER_FULL, SnapshotMessage, encode_chunk, feed};
 use super::worker::{Internal, WorkerSender};
 use crate::api::{RangeDescriptor, RangeReplica as _};
 use crate::transport::{Service, TrafficClass, TransportError};
@@ -206,7 +206,7 @@ fn read_piece(view: &dyn Reader, space: Space, from: &[u8], upper: &[u8], limit:
     let mut cursor = view.uncached_cursor(space, from, upper)?;
     cursor.seek_to_first();
     let (mut pairs, mut bytes) = (Vec::new(), 0);
-    while cursor.valid() && bytes < limit {
+    while cursor.valid() && bytes < limit && pairs.len() < CHUNK_ROWS_MAX {
         let (key, value) = (cursor.key(), cursor.value());
         if space != Space::Meta {
             mvcc::verify(key, value)?;

@@ -32,7 +32,7 @@ pub(crate) struct PeerOptions {
     #[command(flatten)]
     pub flags: MemberFlags,
     /// Highest rate at which this node sends one range to another node, in MiB of rows a second.
-    #[arg(long, value_name = "MIB", default_value_t = SNAPSHOT_RATE_MIB, value_parser = clap::value_parser!(u64).range(1..=1 << 20))]
+    #[arg(long, value_name = "MIB", default_value_t = SNAPSHOT_RATE_MIB, value_parser = clap::value_parser!(u64).range(1..=1 << 20), help_heading = "Cluster")]
     pub snapshot_rate_mib: u64,
     /// File through which `meridian cluster partition` disconnects this node from others.
     #[arg(long = partition::FLAG, value_name = "FILE", help_heading = "Testing on one machine")]

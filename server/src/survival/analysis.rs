@@ -20,9 +20,9 @@ pub(super) struct Subject {
 /// One sentence of a report.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Finding {
-    /// `nodes`, `zone`, `region` or `weakest`.
+    /// `nodes`, `zone`, `region`, `weakest` or `unused ranges`.
     pub topic: String,
-    /// Whether the cluster survives one more such loss; `None` for the weakest table.
+    /// Whether the cluster survives one more such loss; `None` for the last two topics.
     pub is_survived: Option<bool>,
     pub text: String,
 }
@@ -84,6 +84,8 @@ fn tolerances<'s>(subjects: &'s [Subject], mut ranges: Vec<RangeDescriptor>, nod
 
 /// The report. Of equally weak subjects it names the first.
 pub(super) fn findings(subjects: &[Subject], ranges: Vec<RangeDescriptor>, nodes: &[NodeStatus]) -> Vec<Finding> {
+    let everything = [Subject { name: String::new(), is_table: false, spans: vec![Span::all()] }];
+    let weakest_range = tolerances(&everything, ranges.clone(), nodes).into_iter().flat_map(|(_, all)| all).min_by_key(Tolerance::strength);
     let all = tolerances(subjects, ranges, nodes);
     let each = || all.iter().flat_map(|(subject, tolerances)| tolerances.iter().map(move |tolerance| (*subject, tolerance)));
     let affected =
@@ -112,7 +114,18 @@ pub(super) fn findings(subjects: &[Subject], ranges: Vec<RangeDescriptor>, nodes
         let text = format!("The weakest is {}: one of its ranges has {} of {} voters up.", table.name, weakest.live_voters, weakest.voters);
         findings.push(finding("weakest", None, text));
     }
+    let weakest_in_use = each().map(|(_, tolerance)| tolerance.strength()).min();
+    findings.extend(weakest_range.filter(|range| Some(range.strength()) < weakest_in_use).map(|range| unused_ranges(&range)));
     findings
+}
+
+/// The warning that a range without a table is weaker than all tables.
+fn unused_ranges(weakest: &Tolerance) -> Finding {
+    let text = format!(
+        "New tables, TRUNCATE and backups survive less: they need ranges that hold no table, and one has {} of {} voters up. Configure RANGE default to change that.",
+        weakest.live_voters, weakest.voters
+    );
+    Finding { topic: "unused ranges".into(), is_survived: None, text }
 }
 
 /// Names the first table, counts the others, and says if the system data is among them.
@@ -163,8 +176,8 @@ mod tests {
             spans: vec![Span::new(start, end)],
         };
         let subjects = [subject("table safe", "b", "c"), subject("table t", "c", "d"), subject("the system data", "", "b")];
-        // The last range holds no table, so it does not count.
-        let ranges = vec![range("", "c", &[1, 2, 4, 5, 7]), range("c", "d", table_voters), range("d", "z", &[1])];
+        // The last range holds no table.
+        let ranges = vec![range("", "c", &[1, 2, 4, 5, 7]), range("c", "d", table_voters), range("d", "z", &[7, 8, 9])];
         findings(&subjects, ranges, &(1..=9).map(node).collect::<Vec<_>>()).into_iter().map(|finding| finding.text).collect()
     }
 
@@ -180,6 +193,7 @@ mod tests {
         let spread = report(&[1, 4, 5, 8, 9], &[]);
         assert_eq!(spread[0], "The cluster survives the loss of any 2 nodes. Losing 3 can stop the system data, which all tables need.");
         assert_eq!(spread[2], "The cluster survives the loss of any one region.");
+        assert!(spread[4].starts_with("New tables, TRUNCATE and backups survive less"), "{spread:?}");
     }
 
     #[test]

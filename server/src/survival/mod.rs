@@ -70,7 +70,9 @@ pub(crate) async fn print(asked: &Asked) -> Result<()> {
     let answer = transport.call_address(&asked.host, Service::Sql, Bytes::from_static(&[MESSAGE_TAG]), READ_LIMIT * 2).await;
     tasks.abort_all();
     let answer = answer.map_err(|error| match error {
-        TransportError::Refused(..) => anyhow!(error).context("the node gives no report: it may be starting, or run an older release"),
+        TransportError::Refused(..) => {
+            anyhow!("the node gives no report: it may be starting, run an older release, or need other certificates")
+        }
         other => anyhow!(other),
     });
     let outcome: Result<Vec<Finding>, String> = serde_json::from_slice(&answer.with_context(|| format!("asking {}", asked.host))?)?;

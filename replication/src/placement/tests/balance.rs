@@ -31,6 +31,7 @@ struct Model {
     /// The size of each node's disk beyond its reserve.
     disks: Vec<u64>,
     ranges: Vec<Range>,
+    wish: SpanConfig,
 }
 
 impl Model {
@@ -44,7 +45,12 @@ impl Model {
             let descriptor = RangeDescriptor { span: Span::prefix(vec![0x10, 0, 0, 1, table]), ..range_of(&[1, 2, 3].map(NodeId)) };
             Range { descriptor, lease: NodeId(1), bytes: mib * MIB, demand: Demand::default() }
         };
-        Model { nodes, disks: disks_mib.iter().map(|mib| mib * MIB).collect(), ranges: ranges.into_iter().map(range).collect() }
+        Model {
+            wish: SpanConfig::default(),
+            nodes,
+            disks: disks_mib.iter().map(|mib| mib * MIB).collect(),
+            ranges: ranges.into_iter().map(range).collect(),
+        }
     }
 
     fn on(&self, node: NodeId) -> impl Iterator<Item = &Range> {
@@ -68,7 +74,7 @@ impl Model {
                 let (stores, range) = (self.stores(), &mut self.ranges[at]);
                 let footprint = Footprint { bytes: range.bytes, table: table_of(&range.descriptor.span.start) };
                 let cluster = ClusterView { nodes: &self.nodes, stores: &stores, policy: &Policy::default(), us: range.lease };
-                let action = decide(&range.descriptor, footprint, &SpanConfig::default(), Some(&range.demand), cluster).action;
+                let action = decide(&range.descriptor, footprint, &self.wish, Some(&range.demand), cluster).action;
                 is_moving |= apply(action, &mut range.descriptor, &mut range.lease, &mut self.nodes);
             }
             if !is_moving {
@@ -125,6 +131,17 @@ fn replicas_and_leases_leave_a_node_that_fills_up_even_if_its_clients_use_them()
 }
 
 #[test]
+fn a_lease_preference_does_not_keep_a_replica_on_a_nearly_full_node() {
+    let mut model = Model::new(&[4_400, 4_400, 4_400, 100_000], vec![(1, 200); 20]);
+    for (node, region) in model.nodes.iter_mut().zip(["a", "b", "c", "a"]) {
+        node.locality.0.push(("region".into(), region.into()));
+    }
+    model.wish.leases = vec![vec![crate::span_config::Constraint::region("a")]];
+    model.settle();
+    assert!(model.sums(|range| range.bytes)[0] + RESERVE / 2 < model.disks[0]);
+}
+
+#[test]
 fn system_ranges_follow_the_safest_table_as_far_as_nodes_allow() {
     let voters = |nodes: u32, most: usize| system_voters(&(1..=nodes).map(candidate).collect::<Vec<_>>(), &Policy::default(), most);
     assert_eq!([(3, 0), (4, 5), (5, 0), (9, 3), (6, 7), (9, 7)].map(|(nodes, most)| voters(nodes, most)), [3, 3, 5, 5, 5, 7]);
@@ -133,6 +150,19 @@ fn system_ranges_follow_the_safest_table_as_far_as_nodes_allow() {
     assert_eq!(system_voters(&five, &Policy::default(), 0), 5, "both may be back");
     five[1].duty = Duty::Leaving;
     assert_eq!(system_voters(&five, &Policy::default(), 0), 3);
+}
+
+#[test]
+fn five_system_voters_never_cost_the_survival_of_a_region() {
+    let voters = |regions: &str, most: usize| {
+        let node = |(id, region): (u32, char)| Candidate {
+            locality: crate::api::Locality(vec![("region".into(), region.into())]),
+            ..candidate(id)
+        };
+        system_voters(&(1..).zip(regions.chars()).map(node).collect::<Vec<_>>(), &Policy::default(), most)
+    };
+    assert_eq!(["aabbc", "aaaaa", "aaabb", "aaabc", "aaaaabc"].map(|regions| voters(regions, 3)), [5, 5, 5, 3, 3]);
+    assert_eq!(voters("aaabc", 5), 5, "a table asks for it");
 }
 
 proptest! {

@@ -23,6 +23,7 @@ pub(super) fn change_of(ddl: &Ddl) -> Option<&ZoneChange> {
 
 impl Session {
     pub(super) async fn configure_default_zone(&mut self, change: &ZoneChange, sink: &mut dyn ResultSink) -> Result<()> {
+        self.transaction().kv.begin_statement();
         self.catalog().await?;
         if !self.is_superuser() {
             return Err(SqlError::new(SqlState::INSUFFICIENT_PRIVILEGE, "must be superuser to configure RANGE default"));

@@ -70,6 +70,10 @@ fn of_cluster(kv: &dyn Kv) -> BTreeMap<String, BTreeSet<String>> {
 impl Session {
     /// Answers such a statement.
     pub(super) async fn show_regions(&mut self, shown: &RegionsShown, sink: &mut dyn ResultSink) -> Result<()> {
+        if matches!(shown, RegionsShown::Zone(_) | RegionsShown::Zones) {
+            // The default zone is read as a row, which this transaction may have written.
+            self.transaction().kv.begin_statement();
+        }
         let catalog = self.catalog().await?;
         let rows = match shown {
             RegionsShown::Zone(of) => self.zone_of(&catalog, of).await?,
