@@ -135,6 +135,8 @@ pub struct ReplicateQueue {
     merges: Mutex<(Instant, BTreeMap<RangeId, Instant>)>,
     /// No move for balance before this: heartbeats must have carried the effect of the last ones.
     balance_due: Mutex<Instant>,
+    /// The leases that this node held at the last pass, and whether their arrival has put off the next moves for balance.
+    arrivals: Mutex<(u64, bool)>,
     rng: Mutex<Rng>,
 }
 
@@ -169,6 +171,7 @@ impl ReplicateQueue {
             halved: AtomicU64::new(0),
             merges: Mutex::new((Instant::now(), BTreeMap::new())),
             balance_due: Mutex::new(Instant::now()),
+            arrivals: Mutex::default(),
             rng,
         });
         tasks.spawn(passes(Arc::downgrade(&queue), changes));
@@ -403,9 +406,16 @@ impl ReplicateQueue {
     fn budget(&self, nodes: &[Candidate], now: Instant) -> Budget {
         let (mut rng, mut due) = (self.rng.lock(), self.balance_due.lock());
         let budget = Budget::new(self.options.concurrency, self.running.large_copies());
+        let (leases, mut arrivals) =
+            (nodes.iter().find(|node| node.id == self.us).map_or(0, |node| node.load.leases), self.arrivals.lock());
+        // The load of a node that has just given leases to this one still counts them. Once only, since a table may keep splitting.
+        if std::mem::replace(&mut arrivals.0, leases) < leases && now >= *due && !std::mem::replace(&mut arrivals.1, true) {
+            *due = now + self.options.interval / 2;
+        }
         if now < *due {
             return budget;
         }
+        arrivals.1 = false;
         *due = now + self.options.interval.mul_f64(rng.random_range(0.75..1.25));
         budget.with_balance(nodes, self.us, self.options.balance_moves, rng.random())
     }

@@ -183,4 +183,17 @@ mod tests {
         let copy = RequestWindow::load(&engine, right, &of_right).unwrap();
         assert!(copy.ring.iter().eq(window.ring.iter().skip(WINDOW as usize - WINDOW_OF_SPLIT)));
     }
+
+    #[tokio::test(start_paused = true)]
+    async fn quiet_windows_are_dropped_by_age_and_by_size() {
+        let mut quiet = QuietWindows::default();
+        for range in 1..=3 {
+            quiet.insert(RangeId(range), QUIET_BYTES_MAX / 2);
+            tokio::time::advance(QUIET_KEPT / 4).await;
+        }
+        quiet.insert(RangeId(2), QUIET_BYTES_MAX / 2);
+        assert_eq!([quiet.evict(), quiet.evict()], [Some(RangeId(1)), None]);
+        tokio::time::advance(QUIET_KEPT).await;
+        assert_eq!([quiet.evict(), quiet.evict(), quiet.evict()], [Some(RangeId(3)), Some(RangeId(2)), None]);
+    }
 }

@@ -433,3 +433,14 @@ async fn all_agree(world: &World, written: usize, seed: u64) {
         assert_eq!(world.get(holder.node().0, &key).as_deref(), Some("v"), "seed {seed}, {key}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_command_applies_once_also_after_its_range_has_dropped_the_ids_in_memory() {
+    let mut world = World::replicated(23, 3).await;
+    let (command, replica) = (world.command("\x10a", "1"), world.store(1).replica(TABLES).unwrap());
+    for is_fresh in [true, false, false] {
+        let applied = world.until_done(replica.propose(&replica.lease().unwrap(), command.clone())).await.unwrap();
+        assert_eq!(applied.fresh, is_fresh);
+        world.run(Duration::from_secs(12)).await;
+    }
+}
