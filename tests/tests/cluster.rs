@@ -158,11 +158,13 @@ async fn any_one_node_of_three_regions_may_fail() -> Result<()> {
 
 /// Waits until the live nodes together lead every range, and none lacks a replica or has one on a dead node.
 fn wait_whole(cluster: &LocalCluster, nodes: &[usize], limit: Duration) -> Result<Duration> {
-    wait_until("every range has three replicas on live nodes", limit, || {
+    // From five nodes on, the four system ranges have two more each.
+    let more = if nodes.len() >= 5 { 4 * 2 } else { 0 };
+    wait_until("every range has all its replicas on live nodes", limit, || {
         let sum = |name: &str| nodes.iter().map(|n| cluster.metric(*n, name)).sum::<Option<u64>>();
         let figures = (sum("meridian_ranges_leaseholder "), sum("meridian_ranges_underreplicated "), sum("meridian_ranges_impaired "));
         let replicas = sum("meridian_replicas ");
-        matches!((figures, replicas), ((Some(ranges), Some(0), Some(0)), Some(replicas)) if ranges > 0 && replicas >= 3 * ranges)
+        matches!((figures, replicas), ((Some(ranges), Some(0), Some(0)), Some(replicas)) if ranges > 0 && replicas >= 3 * ranges + more)
     })
 }
 
