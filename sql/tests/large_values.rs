@@ -136,6 +136,76 @@ fn only_a_statement_that_uses_a_large_value_reads_it() {
 }
 
 #[test]
+fn a_large_value_is_read_after_sorting_limits_and_tests_for_null() {
+    simulated(async {
+        let mut bench = Bench::new().await;
+        let rows = "insert into t select g, 's' || g % 7, g, noise(g, 9000) from generate_series(5, 40) g";
+        bench.sql.all(&format!("alter table t alter doc drop not null; {rows}; analyze t")).await;
+        bench.lose_chunks().await;
+        bench.sql.all("insert into t values (41, 'a', 0, 'y'), (42, 'b', 0, null)").await;
+        for (statement, answer) in [
+            ("select id, doc from t order by state limit 1", "41 y"),
+            ("select doc, upper(state) from t where views < 30 order by state, id limit 1", "y A"),
+            ("select upper(doc) from t order by id limit 1 offset 3", "X"),
+            ("select * from t order by id limit 1 offset 3", "4 new 0 x"),
+            ("select count(*) from t where doc is null", "1"),
+            ("select count(*) filter (where doc is not null), max(id) from t", "41 42"),
+            ("select id, doc is null from t where id in (1, 42) order by id", "1 f 42 t"),
+            ("select count(*) from t a join t b on b.id = a.id + 1 where a.doc is not null and b.doc is null", "1"),
+            ("select id from t order by doc limit 1", "XX001"),
+            ("select doc from t where doc is not null order by id limit 1", "XX001"),
+            ("select count(*) from t where doc is null or doc = 'x'", "XX001"),
+            ("select count(distinct doc) from t where doc is not null", "XX001"),
+            ("select count(*) from t where doc is not null and exists (select from generate_series(1, 2) g where g::text = doc)", "XX001"),
+        ] {
+            bench.expect(statement, answer).await;
+        }
+    });
+}
+
+#[test]
+fn a_locking_scan_through_an_index_on_a_large_value_finds_its_row() {
+    simulated(async {
+        let mut bench = Bench::new().await;
+        bench.sql.all("insert into t select g, 's', 0, g::text from generate_series(5, 2000) g; create index on t (doc); analyze t").await;
+        bench.expect("select id, doc is null from t where doc = noise(2, 10000) for update", "2 f").await;
+        bench.expect("update t set state = 'old' where doc = noise(2, 10000) returning id", "2").await;
+    });
+}
+
+/// Nine rows of a megabyte are more than one batch.
+#[test]
+fn rows_that_are_read_by_key_come_in_batches_of_limited_bytes() {
+    simulated(async {
+        let mut bench = Bench::new().await;
+        let rows = "insert into t select g, 's', g % 3, repeat(chr(64 + g), 1000000) from generate_series(1, 27) g";
+        let small = "insert into t select g, 's', g, 'x' from generate_series(100, 3000) g";
+        let other = "create table o (v int primary key); insert into o values (0), (1), (2), (3)";
+        bench.sql.all(&format!("truncate t; {rows}; {small}; create index on t (views); {other}; analyze")).await;
+        let letters = "string_agg(left(doc, 1), '' order by id)";
+        for (statement, answer) in [
+            (format!("select {letters} from t where id = any (array(select generate_series(1, 12)))"), "ABCDEFGHIJKL"),
+            (format!("select {letters} from t where views = 1"), "ADGJMPSVY"),
+            (format!("select {letters} from (select * from t where views = 1 for update) s"), "ADGJMPSVY"),
+            ("select v, count(doc), sum(length(doc)) from o left join t on views = v group by v order by v limit 1".into(), "0 9 9000000"),
+            (
+                "select v, count(*), count(id) from o left join t on views = v and doc like 'A%' group by v order by v".into(),
+                "0 1 0 1 1 1 2 1 0 3 1 0",
+            ),
+            ("select v from o where exists (select from t where views = v and ascii(doc) + v in (67, 90)) order by v".into(), "0 1"),
+            ("select v from o where not exists (select from t where views = v and ascii(doc) + v in (67, 90)) order by v".into(), "2 3"),
+            ("with u as (update t set doc = 'z' || doc where views < 3 returning 1) select count(*) from u".into(), "27"),
+            ("select sum(length(doc)) from t where views < 3".into(), "27000027"),
+        ] {
+            bench.expect(&statement, answer).await;
+        }
+        let plan = bench.answer("explain select count(doc) from o left join t on views = v").await;
+        assert!(plan.contains("Nested Loop") || plan.contains("Lookup"), "{plan}");
+        bench.expect("select kind from meridian_check('t')", "").await;
+    });
+}
+
+#[test]
 fn a_cte_gives_its_values_to_an_update_that_does_not_use_its_own() {
     simulated(async {
         let mut bench = Bench::new().await;

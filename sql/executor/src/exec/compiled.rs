@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::context::ExecState;
 use super::dml::reentry::Reentry;
 use super::dml::written_rows::WrittenRows;
+use super::large_values::Unused;
 use super::point::PointPlan;
 use super::setting_order::SettingOrder;
 use super::{settle, walk};
@@ -18,6 +19,8 @@ pub struct CompiledPlan {
     writers: usize,
     reentry: Reentry,
     written: WrittenRows,
+    /// The large values that a query need not load.
+    unused: Option<Arc<Unused>>,
     /// [`SettingOrder::is_interleaved`]
     is_interleaved: bool,
     pub(super) has_several_reads: bool,
@@ -52,7 +55,8 @@ impl CompiledPlan {
             _ => WrittenRows::of(plan),
         };
         let (has_several_reads, can_settle) = (has_several_reads(plan), settle::can_settle(plan));
-        CompiledPlan { plan: plan.clone(), point: None, writers, reentry, written, is_interleaved, has_several_reads, can_settle }
+        let unused = if writers == 0 { Unused::of_query(plan) } else { None };
+        CompiledPlan { plan: plan.clone(), point: None, writers, reentry, written, unused, is_interleaved, has_several_reads, can_settle }
     }
 
     pub(super) fn writes(&self) -> bool {
@@ -65,6 +69,8 @@ impl CompiledPlan {
         state.setting_order.is_interleaved = self.is_interleaved;
         if self.writes() {
             (state.reentry, state.written) = (self.reentry.clone(), self.written.clone());
+        } else {
+            state.written.large.unused = self.unused.clone();
         }
     }
 }

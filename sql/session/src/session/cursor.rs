@@ -20,7 +20,7 @@ use crate::exec::RowBatch;
 use crate::exec::setting_order::depends_on_time;
 use crate::exec::spill::BatchLog;
 use crate::front::{Declare, Fetch, FetchDirection, Parsed};
-use crate::plan::node::{Node, Plan, RowLock};
+use crate::plan::node::{Extent, Node, Plan, RowLock};
 use crate::system_catalog::extras::Cursor;
 use crate::types::{DataType, Datum};
 
@@ -556,6 +556,8 @@ fn goes_back(plan: &Plan) -> bool {
         | Node::CteScan { .. }
         | Node::Sort { .. } => true,
         Node::Filter { input, .. } | Node::Project { input, .. } | Node::Limit { input, .. } => goes_back(input),
+        // The late read of wide columns, which PostgreSQL has no node for.
+        Node::LookupJoin { left, lookup, .. } if matches!(lookup.extent, Extent::Top(_)) => goes_back(left),
         Node::Append { inputs } => inputs.iter().all(goes_back),
         _ => false,
     }

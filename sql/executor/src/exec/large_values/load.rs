@@ -24,7 +24,7 @@ impl LargeValues {
     /// Whether [`ExecContext::load`] has anything to do for these rows.
     #[inline]
     pub(super) fn concern<'r>(&self, mut rows: impl Iterator<Item = &'r Bytes>, is_locked: bool) -> bool {
-        rows.any(|row| has_references(row)) || is_locked && !self.locked.is_empty()
+        !self.defers && (rows.any(|row| has_references(row)) || is_locked && !self.locked.is_empty())
     }
 
     /// The values of a row that are among `columns`: those to load, and the columns that get placeholders.
@@ -42,6 +42,27 @@ impl LargeValues {
 }
 
 impl ExecContext<'_> {
+    /// The bytes of the values that [`Self::load`] would read for a row.
+    pub(in crate::exec) fn bytes_to_load(&self, key: &Key, row: &[u8], columns: &Columns) -> Result<usize> {
+        let (stored, _) = self.state.written.large.wanted(key, row, columns)?;
+        Ok(stored.iter().map(|value| value.reference.length as usize).sum())
+    }
+
+    /// [`Self::load`] for rows with their keys.
+    #[inline]
+    pub(in crate::exec) async fn load_rows<T>(
+        &mut self,
+        rows: &mut [(T, Key, Bytes)],
+        reader: &EntryReader,
+        is_locked: bool,
+    ) -> Result<()> {
+        if !self.state.written.large.concern(rows.iter().map(|(_, _, row)| row), is_locked) {
+            return Ok(());
+        }
+        let rows = rows.iter_mut().map(|(_, key, row)| (key.clone(), row)).collect();
+        self.load(rows, &reader.dependency(), is_locked).boxed().await
+    }
+
     /// [`Self::load`] for the answers to gets of these keys, which `reader` will decode.
     #[inline]
     pub(crate) async fn load_answers<'k>(

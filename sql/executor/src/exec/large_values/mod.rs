@@ -3,7 +3,7 @@
 //! ```text
 //!   chunks   a value as chunks, and back         load    puts the values that a reader wants into the rows that it has read
 //!   store    writes and deletes chunks           pages   the same for scans, also for those with a program
-//!   unused   the columns that an UPDATE or DELETE need not load        dropped   removes the chunks of dropped columns
+//!   unused   the columns that a statement need not load                dropped   removes the chunks of dropped columns
 //!   exported the same as `load`, for change streams
 //! ```
 //! Chunks are written in the transaction of their row, so every snapshot has the chunks that its rows refer to, and no others.
@@ -31,7 +31,7 @@ use rustc_hash::FxHashMap;
 pub use self::dropped::remove_chunks;
 pub use self::exported::load_exported;
 pub(crate) use self::load::with_values;
-pub(super) use self::pages::{is_incomplete, may_have_references};
+pub(super) use self::pages::{PAGE_BYTES, is_incomplete, may_have_references};
 pub(super) use self::store::{split_new_row, store};
 pub(super) use self::unused::Unused;
 use crate::types::{DataType, Datum};
@@ -47,9 +47,11 @@ type References = Vec<(u32, Reference)>;
 pub(crate) struct LargeValues {
     /// The references of the rows that it has locked and not written yet (LV2).
     locked: FxHashMap<Key, References>,
-    /// The columns that get placeholders, while an UPDATE or DELETE reads its source.
+    /// The columns that get placeholders: in a query, or while an UPDATE or DELETE reads its source.
     pub(in crate::exec) unused: Option<Arc<Unused>>,
     has_placeholders: bool,
+    /// Reads leave the references in their rows. The reader loads the values later, a few at a time.
+    pub(in crate::exec) defers: bool,
 }
 
 /// Whether a value of a column of this type is a [`PLACEHOLDER`].

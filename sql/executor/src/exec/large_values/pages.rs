@@ -11,16 +11,18 @@
 
 use bytes::Bytes;
 use meridian_storage::mvcc::Direction;
+use meridian_storage::row::has_references;
 use meridian_storage::{Key, Span};
 use meridian_txn::api::{Columns, Get, Got, KvError, Locking, Page, Scan};
 
 use crate::error::Result;
 use crate::exec::context::ExecContext;
 use crate::exec::program::deferred::{GatewayRun, deferred_row, failed_row};
+use crate::exec::scan::layout::EntryReader;
 use crate::exec::scan::locked::follows_rows;
 
 /// Bytes of large values in one page, about.
-const PAGE_BYTES: usize = 4 << 20;
+pub(in crate::exec) const PAGE_BYTES: usize = 4 << 20;
 /// Rows of a page that the gateway filters.
 const PAGE_ROWS: u64 = 1024;
 
@@ -100,11 +102,20 @@ impl ExecContext<'_> {
             if bytes >= PAGE_BYTES {
                 break;
             }
-            let (stored, _) = self.state.written.large.wanted(key, &row.unwrap_or_default(), columns)?;
-            bytes += stored.iter().map(|value| value.reference.length as usize).sum::<usize>();
+            bytes += self.bytes_to_load(key, &row.unwrap_or_default(), columns)?;
             count += 1;
         }
         Ok(count)
+    }
+
+    /// How many of the first answers to gets of `keys` fit a page with the values that `reader` wants.
+    #[inline]
+    pub(in crate::exec) fn answers_that_fit(&self, keys: &[Key], answers: &[Got], reader: &EntryReader) -> Result<usize> {
+        let row = |got: &Got| if let Got::Value(row) = got { row.clone().filter(|row| has_references(row)) } else { None };
+        if answers.len() < 2 || !answers.iter().any(|got| matches!(got, Got::Value(Some(row)) if has_references(row))) {
+            return Ok(answers.len());
+        }
+        self.rows_that_fit(keys.iter().zip(answers.iter().map(row)), &reader.dependency())
     }
 
     fn fit_page(&self, page: &mut Page, scan: &Scan, columns: &Columns) -> Result<()> {

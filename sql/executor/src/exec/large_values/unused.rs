@@ -1,4 +1,5 @@
-//! The columns that the source of an UPDATE or DELETE reads only because it yields whole rows. Their large values are not loaded.
+//! The columns that a statement only tests for NULL, or that the source of an UPDATE or DELETE reads only because it yields whole rows. Their large values
+//! are not loaded.
 //!
 //! Where the analysis is in doubt, a column counts as used. CTEs are outside of it, and load all values that they read.
 
@@ -13,12 +14,9 @@ use crate::exec::walk;
 use crate::plan::expr::Expr;
 use crate::plan::node::{Delete, JoinKind, Node, Plan, Scan, Update};
 
-/// Columns of one table.
+/// Columns, each with the storage of its table.
 #[derive(Debug)]
-pub(crate) struct Unused {
-    storage: Oid,
-    columns: Vec<u32>,
-}
+pub(crate) struct Unused(Vec<(Oid, u32)>);
 
 /// For each position of a row, the column of the table whose value stands there.
 type Origins = Vec<Option<u32>>;
@@ -33,7 +31,34 @@ struct Computed<'p> {
 
 impl Unused {
     pub(super) fn contains(&self, key: &[u8], column: u32) -> bool {
-        self.columns.contains(&column) && storage_of(key) == Some(self.storage)
+        storage_of(key).is_some_and(|storage| self.0.contains(&(storage, column)))
+    }
+
+    /// For a plan that writes nothing.
+    pub fn of_query(plan: &Plan) -> Option<Arc<Unused>> {
+        let mut candidates = BTreeSet::new();
+        if walk::any_node(plan, &mut tests_for_null) {
+            walk::any_node(plan, &mut |part| {
+                if let Node::Scan(scan) | Node::LookupJoin { lookup: scan, .. } = &part.node
+                    && let Some(table) = scan.table.table()
+                {
+                    let large = large_values::columns(table).into_iter().filter(|id| scan.columns.contains(id));
+                    candidates.extend(large.map(|id| (table.storage_id, id)));
+                }
+                false
+            });
+        }
+        let (candidates, mut unused) = (Vec::from_iter(candidates), Vec::new());
+        for of_table in candidates.chunk_by(|a, b| a.0 == b.0) {
+            let mut flow = Flow { storage: of_table[0].0, used: BTreeSet::new(), outer: BTreeSet::new() };
+            // The first pass finds the positions that subqueries and lateral inputs read.
+            for _ in 0..2 {
+                let output = flow.plan(plan);
+                flow.used.extend(output.into_iter().flatten());
+            }
+            unused.extend(of_table.iter().filter(|(_, id)| !flow.used.contains(id)));
+        }
+        (!unused.is_empty()).then(|| Arc::new(Unused(unused)))
     }
 
     /// `ordinals`: the columns that are set. `touched`: for each kept index, whether its entries may change.
@@ -80,8 +105,16 @@ impl Unused {
             let is_in_place = |id: u32| table.columns.iter().zip(&row).any(|(column, origin)| column.id == id && *origin == Some(id));
             columns.retain(|id| is_in_place(*id) && !flow.used.contains(id));
         }
-        (!columns.is_empty()).then(|| Arc::new(Unused { storage: table.storage_id, columns }))
+        (!columns.is_empty()).then(|| Arc::new(Unused(columns.into_iter().map(|id| (table.storage_id, id)).collect())))
     }
+}
+
+/// Whether a node tests a column of variable length for NULL.
+fn tests_for_null(plan: &Plan) -> bool {
+    let is_test = |part: &Expr| matches!(part, Expr::IsNull { input, .. } if matches!(**input, Expr::Column { ty, .. } if ty.len() < 0));
+    let mut found = false;
+    walk::for_each_expr(plan, &mut |expr| found |= walk::any(expr, &mut |part| is_test(part)));
+    found
 }
 
 fn names_row(text: &str, table: &str) -> bool {
@@ -125,18 +158,24 @@ struct Flow {
 }
 
 impl Flow {
-    fn scan(&self, scan: &Scan) -> Origins {
-        let is_table = scan.table.table().is_some_and(|table| table.storage_id == self.storage);
-        scan.columns.iter().map(|column| is_table.then_some(*column)).collect()
+    fn scan(&mut self, scan: &Scan) -> Origins {
+        let table = scan.table.table().filter(|table| table.storage_id == self.storage);
+        // The executor may compare the bounds with the row itself: after a lock, or in a join that changes its method.
+        let indexes = table.iter().flat_map(|table| &table.indexes).filter(|index| index.id == scan.index && !scan.ranges.is_empty());
+        self.used.extend(indexes.flat_map(|index| &index.keys).map(|key| key.column));
+        scan.columns.iter().map(|column| table.map(|_| *column)).collect()
     }
 
     /// Notes that `exprs` are evaluated over one of `rows`.
     fn read(&mut self, exprs: &[&Expr], rows: &[&Origins]) {
         let (mut ordinals, mut subqueries) = (Vec::new(), Vec::new());
         for expr in exprs {
+            let mut is_tested = false;
             walk::any(expr, &mut |part| {
+                // The operand comes right after its test, and a placeholder is not NULL either.
+                let is_operand = std::mem::replace(&mut is_tested, matches!(part, Expr::IsNull { .. }));
                 match part {
-                    Expr::Column { ordinal, .. } => ordinals.push(*ordinal),
+                    Expr::Column { ordinal, .. } if !is_operand => ordinals.push(*ordinal),
                     Expr::Outer { ordinal, .. } => _ = self.outer.insert(*ordinal),
                     Expr::Subquery { plan, .. } => subqueries.push(plan.clone()),
                     _ => {}
@@ -180,6 +219,8 @@ impl Flow {
                 exprs.iter().map(|expr| if let Expr::Column { ordinal, .. } = expr { *row.get(*ordinal)? } else { None }).collect()
             }
             Node::Scan(scan) if scan.aggregate.is_none() => row,
+            // They read their input only through their expressions.
+            Node::Scan(_) | Node::Aggregate(_) => vec![None; plan.columns.len()],
             Node::Filter { .. } | Node::Sort { .. } | Node::Limit { .. } | Node::LockRows { .. } => row,
             Node::HashJoin { kind, .. } | Node::MergeJoin { kind, .. } | Node::LookupJoin { kind, .. } | Node::NestedLoop { kind, .. } => {
                 if matches!(kind, JoinKind::Semi | JoinKind::Anti) {

@@ -2,7 +2,8 @@
 //!
 //! The bounds of the lookup are evaluated over each left row (its columns are `Column`s there). Equal stretches are read once; all points go in one batched
 //! get, all spans in one round of scans, all primary rows in another batched get. Rows that may be in another region are looked for there if they are not found here.
-//! Where there turn out to be many left rows, the whole table is read instead (`whole_table.rs`).
+//! Where there turn out to be many left rows, the whole table is read instead (`whole_table.rs`). Rows with large values are joined a few at a time
+//! (`wide_lookup.rs`).
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -16,12 +17,14 @@ use super::basic::mismatch;
 use super::first_rows::Kept;
 use super::hash_join::passes;
 use super::whole_table::WholeTable;
+use super::wide_lookup::WideLookup;
 use crate::error::Result;
 use crate::exec::batch::RowBatch;
 use crate::exec::columns::{Batch, Rest};
 use crate::exec::context::ExecContext;
+use crate::exec::scan::layout::EntryReader;
 use crate::exec::scan::ranges::{self, Stretch};
-use crate::exec::scan::{Access, fetch_primary};
+use crate::exec::scan::{Access, get_rows, primary_keys};
 use crate::exec::{Columnar, Operator, walk};
 use crate::plan::node::{JoinKind, Node, Plan, Scan};
 
@@ -30,6 +33,8 @@ pub struct LookupJoin {
     left: Box<dyn Operator>,
     filter_suspends: bool,
     current: Option<Current>,
+    /// The rest of a batch whose rows do not fit memory with their large values.
+    wide: Option<Box<WideLookup>>,
     /// Left rows whose turn comes later.
     later: Option<RowBatch>,
     /// Look-ups so far: one for each left row, and one for each row that an entry of an index has led to.
@@ -58,11 +63,25 @@ impl Asked {
     }
 }
 
-/// Left rows with what was found for them.
+/// Left rows with what was found for them, as it is stored.
+pub(super) struct Stored {
+    pub left: RowBatch,
+    /// Stretch numbers of each left row.
+    pub wanted: Vec<Vec<usize>>,
+    pub stretches: usize,
+    /// Rows, each with the number of its stretch.
+    pub rows: Vec<(usize, Key, Bytes)>,
+    /// The first left row has had a match in an earlier portion.
+    pub matched: bool,
+    /// The last left row has more rows in the next portion.
+    pub continues: bool,
+}
+
+/// The same, decoded, and how far the join has come.
 struct Current {
     left: RowBatch,
-    /// Stretch numbers of each left row.
     wanted: Vec<Vec<usize>>,
+    continues: bool,
     /// Rows of each stretch.
     found: Vec<RowBatch>,
     row: usize,
@@ -80,6 +99,7 @@ impl LookupJoin {
             left,
             filter_suspends,
             current: None,
+            wide: None,
             later: None,
             looked_up: 0,
             step: Some(0),
@@ -90,7 +110,35 @@ impl LookupJoin {
     }
 
     async fn look_up(&mut self, scan: &Scan, left: RowBatch, one: bool, cx: &mut ExecContext<'_>) -> Result<Current> {
-        let access = scan.derived.get(|| Access::new(scan))?;
+        let (access, kept) = (scan.derived.get(|| Access::new(scan))?, Kept::of(scan, cx).await?);
+        let most = kept.as_ref().and_then(Kept::entries).or(one.then_some((EXISTENCE_ENTRIES.get(), Direction::Forward)));
+        let mut stored = self.read(scan, &access, left, most, cx).await?;
+        if WideLookup::is_needed(&stored, row_reader(&access), cx)? {
+            // The first rows of a stretch are chosen among all of them.
+            let wide = WideLookup::new(stored, row_reader(&access), kept.is_none(), cx)?;
+            stored = self.wide.insert(Box::new(wide)).next_portion(false);
+        }
+        self.decode(scan, &access, stored, kept, cx).await
+    }
+
+    /// The next portion of a wide batch. `matched`: as [`Stored::matched`].
+    async fn next_portion(&mut self, scan: &Scan, matched: bool, cx: &mut ExecContext<'_>) -> Result<Option<Current>> {
+        let Some(mut wide) = self.wide.take().filter(|wide| !wide.is_done()) else { return Ok(None) };
+        let stored = wide.next_portion(matched);
+        self.wide = Some(wide);
+        let (access, kept) = (scan.derived.get(|| Access::new(scan))?, Kept::of(scan, cx).await?);
+        self.decode(scan, &access, stored, kept, cx).await.map(Some)
+    }
+
+    /// Reads the rows for `left`. `most`: as for [`read_stretches`].
+    async fn read(
+        &mut self,
+        scan: &Scan,
+        access: &Access,
+        left: RowBatch,
+        most: Option<(u64, Direction)>,
+        cx: &mut ExecContext<'_>,
+    ) -> Result<Stored> {
         let mut asked = Asked::default();
         let mut wanted: Vec<Vec<usize>> = Vec::with_capacity(left.len);
         let mut elsewhere: Vec<(usize, Vec<Stretch>)> = Vec::new();
@@ -109,9 +157,7 @@ impl LookupJoin {
             }
         }
         let lock = scan.lock.map(|l| Locking { strength: l.strength, wait: cx.lock_wait(l.wait) });
-        let kept = Kept::of(scan, cx).await?;
-        let most = kept.as_ref().and_then(Kept::entries).or(one.then_some((EXISTENCE_ENTRIES.get(), Direction::Forward)));
-        let mut entries = read_stretches(&access, &asked.stretches, most, lock, cx).await?;
+        let mut entries = read_stretches(access, &asked.stretches, most, lock, cx).await?;
         if !elsewhere.is_empty() {
             let there: FxHashSet<usize> = entries.iter().map(|(number, ..)| *number).collect();
             let first = asked.stretches.len();
@@ -120,65 +166,58 @@ impl LookupJoin {
                     wanted[row].extend(stretches.into_iter().map(|stretch| asked.number(stretch)));
                 }
             }
-            let more = read_stretches(&access, &asked.stretches[first..], most, lock, cx).await?;
+            let more = read_stretches(access, &asked.stretches[first..], most, lock, cx).await?;
             entries.extend(more.into_iter().map(|(number, key, value)| (first + number, key, value)));
         }
         crate::exec::monitor::count_scan(scan, left.len, entries.len(), cx);
         self.looked_up += (left.len + if scan.fetch_primary { entries.len() } else { 0 }) as u64;
-        let stretches = asked.stretches;
-        let mut found = Self::decode(self.filter_suspends, scan, &access, stretches.len(), entries, lock, cx).await?;
-        if let Some(kept) = kept {
-            found.iter_mut().for_each(|rows| kept.cut(rows));
+        if let Some((primary, reader)) = &access.primary {
+            let keys = primary_keys(&access.reader, primary, entries.iter().map(|(_, key, value)| (key, value)))?;
+            let fetched = get_rows(reader, &keys, lock, cx).await?;
+            let rows = entries.into_iter().zip(keys.into_iter().zip(fetched));
+            entries = rows
+                .filter_map(|(entry, (key, got))| if let Got::Value(Some(row)) = got { Some((entry.0, key, row)) } else { None })
+                .collect();
         }
-        Ok(Current { left, wanted, found, row: 0, stretch: 0, at: 0, matched: false })
+        Ok(Stored { left, wanted, stretches: asked.stretches.len(), rows: entries, matched: false, continues: false })
     }
 
-    /// Output rows of each stretch from its entries.
+    /// Loads the large values of stored rows, decodes them and filters them.
     async fn decode(
-        filter_suspends: bool,
+        &mut self,
         scan: &Scan,
         access: &Access,
-        stretches: usize,
-        entries: Vec<(usize, Key, Bytes)>,
-        lock: Option<Locking>,
+        stored: Stored,
+        kept: Option<Kept>,
         cx: &mut ExecContext<'_>,
-    ) -> Result<Vec<RowBatch>> {
-        let width = scan.columns.len();
-        let mut rows = RowBatch::with_capacity(width, entries.len());
-        let mut owners = Vec::with_capacity(entries.len());
-        match &access.primary {
-            None => {
-                for (stretch, key, value) in &entries {
-                    access.reader.read(key, value, &mut rows.datums)?;
-                    rows.len += 1;
-                    owners.push(*stretch);
-                }
-            }
-            Some((primary, reader)) => {
-                let (of, pairs): (Vec<usize>, Vec<(Key, Bytes)>) = entries.into_iter().map(|(s, k, v)| (s, (k, v))).unzip();
-                let fetched = fetch_primary(&access.reader, primary, reader, &pairs, lock, cx).await?;
-                for (stretch, row) in of.into_iter().zip(fetched) {
-                    if let Some(row) = row {
-                        rows.push(&row[..width]);
-                        owners.push(stretch);
-                    }
-                }
-            }
-        }
+    ) -> Result<Current> {
+        let (Stored { left, wanted, stretches, mut rows, matched, continues }, reader) = (stored, row_reader(access));
+        cx.load_rows(&mut rows, reader, scan.lock.is_some()).await?;
+        let (width, mut row) = (scan.columns.len(), Vec::with_capacity(reader.width));
         let mut found: Vec<RowBatch> = (0..stretches).map(|_| RowBatch::new(width)).collect();
-        for (row, owner) in rows.rows().zip(owners) {
+        for (stretch, key, value) in rows {
+            row.clear();
+            reader.read(&key, &value, &mut row)?;
             if let Some(filter) = &scan.filter
-                && !passes(filter, filter_suspends, row, cx).await?
+                && !passes(filter, self.filter_suspends, &row[..width], cx).await?
             {
                 continue;
             }
-            found[owner].push(row);
+            found[stretch].push(&row[..width]);
         }
-        Ok(found)
+        if let Some(kept) = kept {
+            found.iter_mut().for_each(|rows| kept.cut(rows));
+        }
+        Ok(Current { left, wanted, continues, found, row: 0, stretch: 0, at: 0, matched })
     }
 }
 
-/// The entries of all stretches, each with the number of its stretch. `most`: of each no more are wanted, from this end.
+/// The reader of the rows that a lookup yields.
+fn row_reader(access: &Access) -> &EntryReader {
+    access.primary.as_ref().map_or(&access.reader, |(_, reader)| reader)
+}
+
+/// The entries of all stretches, each with the number of its stretch, and without their large values. `most`: of each no more are wanted, from this end.
 async fn read_stretches(
     access: &Access,
     stretches: &[Stretch],
@@ -198,9 +237,7 @@ async fn read_stretches(
         })
         .collect();
     let gets = points.iter().map(|(_, key)| Get { key: (*key).clone(), columns: columns.clone(), lock }).collect();
-    let mut got = cx.get(gets).await?;
-    let keys: Vec<&Key> = points.iter().map(|(_, key)| *key).collect();
-    cx.load_answers(keys, &mut got, &access.reader, lock.is_some()).await?;
+    let got = cx.get(gets).await?;
     for ((number, key), got) in points.iter().zip(got) {
         if let Got::Value(Some(value)) = got {
             entries.push((*number, (*key).clone(), value));
@@ -230,9 +267,11 @@ async fn read_stretches(
                 lock,
             })
             .collect();
-        let pages = cx.scan_many(scans).await?;
+        cx.state.written.large.defers = true;
+        let pages = cx.scan_many(scans).await;
+        cx.state.written.large.defers = false;
         let mut rest = Vec::new();
-        for ((number, _, wanted), page) in left.into_iter().zip(pages) {
+        for ((number, _, wanted), page) in left.into_iter().zip(pages?) {
             let wanted = wanted.saturating_sub(page.rows.len() as u64);
             for (key, value) in page.rows {
                 memory.require(key.len() + value.len() + 64, "A lookup join's batch")?;
@@ -288,6 +327,10 @@ impl Current {
                 }
                 self.stretch += 1;
                 self.at = 0;
+            }
+            if self.continues && self.row + 1 == self.left.len {
+                self.row += 1;
+                break;
             }
             match kind {
                 JoinKind::Left if !self.matched => out.push_padded(left, right_width),
@@ -352,6 +395,8 @@ impl Columnar for LookupJoin {
             current.join(*kind, residual, lookup.columns.len(), &mut out, cx).await?;
             if current.row < current.left.len {
                 self.current = Some(current);
+            } else if self.wide.is_some() {
+                self.current = Box::pin(self.next_portion(lookup, current.matched, cx)).await?;
             }
             if !out.is_empty() {
                 return Ok(Some(Batch::Rows(out)));

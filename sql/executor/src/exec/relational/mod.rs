@@ -29,5 +29,6 @@ pub mod sort;
 pub mod split_join;
 pub mod system_scan;
 pub mod whole_table;
+mod wide_lookup;
 pub mod window;
 pub mod window_frame;

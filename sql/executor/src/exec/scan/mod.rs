@@ -134,6 +134,10 @@ struct Started {
     with_values: Option<Arc<Scan>>,
     /// Where further points come from.
     nearest: Option<Box<Nearest>>,
+    /// Entries whose rows did not fit the last batch with their large values.
+    unfetched: Vec<(Key, Bytes)>,
+    /// Rows that are read by key at a time. It follows what has fitted.
+    fetched_max: usize,
 }
 
 /// An [`Extent`] whose figures are known.
@@ -315,6 +319,8 @@ impl ScanOperator {
             step: 1,
             with_values,
             nearest: None,
+            unfetched: Vec::new(),
+            fetched_max: usize::MAX,
             pieces,
         }))
     }
@@ -381,6 +387,9 @@ async fn settle_range(range: &IndexRange, cx: &mut ExecContext<'_>) -> Result<In
 impl Started {
     /// Reads the next entries; `None` when every stretch is read.
     async fn entries(&mut self, cx: &mut ExecContext<'_>) -> Result<Option<Vec<(Key, Bytes)>>> {
+        if !self.unfetched.is_empty() {
+            return Ok(Some(std::mem::take(&mut self.unfetched)));
+        }
         match self.part {
             Part::Tops(most) if !self.stretches.is_empty() => return self.tops(most, cx).await.map(Some),
             Part::Firsts(columns) if !self.stretches.is_empty() => return self.firsts(columns, cx).await.map(Some),
@@ -405,7 +414,7 @@ impl Started {
     async fn points(&mut self, cx: &mut ExecContext<'_>) -> Result<Vec<(Key, Bytes)>> {
         let lock = if self.access.primary.is_none() { self.lock } else { None };
         let columns = self.access.reader.dependency();
-        let most = usize::try_from(self.lock_rows).unwrap_or(usize::MAX).min(BATCHED_POINTS_MAX.get());
+        let most = usize::try_from(self.lock_rows).unwrap_or(usize::MAX).min(BATCHED_POINTS_MAX.get()).min(self.fetched_max);
         let mut keys = Vec::new();
         while let Some(Stretch::Point(key)) = self.stretches.front()
             && keys.len() < most
@@ -413,7 +422,7 @@ impl Started {
             keys.push(key.clone());
             self.stretches.pop_front();
         }
-        let (keys, mut got) = match lock.filter(|lock| lock.wait != LockWait::SkipLocked) {
+        let (mut keys, mut got) = match lock.filter(|lock| lock.wait != LockWait::SkipLocked) {
             Some(lock) if self.in_other_regions => {
                 let lookup = other_regions::Lookup { columns: &columns, lock, rows: self.missing };
                 Box::pin(lookup.lock(keys, &mut self.absent_keys, cx)).await?
@@ -427,6 +436,12 @@ impl Started {
                 (keys, got)
             }
         };
+        if self.access.primary.is_none() && !self.in_other_regions {
+            let fit = cx.answers_that_fit(&keys, &got, &self.access.reader)?;
+            self.fetched_max = next_fetch(self.fetched_max, fit, got.len());
+            got.truncate(fit);
+            keys.drain(fit..).rev().for_each(|key| self.stretches.push_front(Stretch::Point(key)));
+        }
         if locked::follows_rows(lock, cx) {
             Box::pin(locked::check_points(&keys, &got, self.searched, cx)).await?;
         }
@@ -527,7 +542,7 @@ impl Started {
     }
 
     /// Decodes entries to output rows, fetching primary rows where needed.
-    async fn rows(&self, width: usize, mut entries: Vec<(Key, Bytes)>, cx: &mut ExecContext<'_>) -> Result<RowBatch> {
+    async fn rows(&mut self, width: usize, mut entries: Vec<(Key, Bytes)>, cx: &mut ExecContext<'_>) -> Result<RowBatch> {
         let skips_written = self.lock.is_some() && !cx.state.written.is_empty();
         if skips_written {
             entries.retain(|(key, _)| !cx.state.written.contains(key));
@@ -549,8 +564,12 @@ impl Started {
                 }
             }
             Some((primary, reader)) => {
-                let keys = primary_keys(&self.access.reader, primary, &entries)?;
+                let mut keys =
+                    primary_keys(&self.access.reader, primary, entries.iter().take(self.fetched_max).map(|(key, value)| (key, value)))?;
                 let rows = fetch_rows(reader, &keys, self.lock, cx).await?;
+                self.fetched_max = next_fetch(self.fetched_max, rows.len(), keys.len());
+                keys.truncate(rows.len());
+                self.unfetched = entries.drain(rows.len()..).collect();
                 let later = if checks_later { Box::pin(written_later(keys.clone(), cx)).await? } else { Default::default() };
                 let (follows, mut changed) = (locked::follows_rows(self.lock, cx), Vec::new());
                 // The row that has a unique key now is the right one, whichever had its primary key before.
@@ -607,11 +626,24 @@ pub async fn fetch_primary(
     lock: Option<Locking>,
     cx: &mut ExecContext<'_>,
 ) -> Result<Vec<Option<Vec<Datum>>>> {
-    fetch_rows(reader, &primary_keys(key_reader, primary, entries)?, lock, cx).await
+    let (keys, mut rows) = (primary_keys(key_reader, primary, entries.iter().map(|(key, value)| (key, value)))?, Vec::new());
+    while rows.len() < keys.len() {
+        rows.extend(fetch_rows(reader, &keys[rows.len()..], lock, cx).await?);
+    }
+    Ok(rows)
+}
+
+/// How many rows to read by key next, if so many of those that were `asked` for have fitted a batch.
+fn next_fetch(most: usize, fit: usize, asked: usize) -> usize {
+    if fit < asked { fit + 1 } else { most.saturating_mul(2) }
 }
 
 /// The primary keys that secondary entries point to.
-fn primary_keys(key_reader: &EntryReader, primary: &IndexLayout, entries: &[(Key, Bytes)]) -> Result<Vec<Key>> {
+pub(super) fn primary_keys<'e>(
+    key_reader: &EntryReader,
+    primary: &IndexLayout,
+    entries: impl ExactSizeIterator<Item = (&'e Key, &'e Bytes)>,
+) -> Result<Vec<Key>> {
     let mut keys = Vec::with_capacity(entries.len());
     let mut pk = Vec::new();
     for (key, value) in entries {
@@ -622,16 +654,21 @@ fn primary_keys(key_reader: &EntryReader, primary: &IndexLayout, entries: &[(Key
     Ok(keys)
 }
 
-/// The rows with these primary keys, in order; `None` where the row is gone or skipped.
+/// The stored rows with these primary keys, for `reader`.
+pub(super) async fn get_rows(reader: &EntryReader, keys: &[Key], lock: Option<Locking>, cx: &mut ExecContext<'_>) -> Result<Vec<Got>> {
+    let columns = if lock.is_some() { Columns::All } else { reader.dependency() };
+    cx.get(keys.iter().map(|key| Get { key: key.clone(), columns: columns.clone(), lock }).collect()).await
+}
+
+/// The rows with the first of these primary keys, as many as fit a batch with their large values; `None` where the row is gone or skipped.
 async fn fetch_rows(
     reader: &EntryReader,
     keys: &[Key],
     lock: Option<Locking>,
     cx: &mut ExecContext<'_>,
 ) -> Result<Vec<Option<Vec<Datum>>>> {
-    let columns = if lock.is_some() { Columns::All } else { reader.dependency() };
-    let gets = keys.iter().map(|key| Get { key: key.clone(), columns: columns.clone(), lock }).collect();
-    let mut got = cx.get(gets).await?;
+    let mut got = get_rows(reader, keys, lock, cx).await?;
+    got.truncate(cx.answers_that_fit(keys, &got, reader)?);
     cx.load_answers(keys, &mut got, reader, lock.is_some()).await?;
     let mut rows = Vec::with_capacity(got.len());
     for (key, got) in keys.iter().zip(got) {
@@ -741,7 +778,7 @@ impl Columnar for ScanOperator {
             |state: &Started| state.stretches.is_empty() && state.nearest.is_none() && (state.missing == 0 || state.elsewhere.is_empty());
         let is_read = |state: &Started| match &state.pieces {
             Some(pieces) => pieces.is_over(),
-            None => state.handed.is_empty() && (nothing_left(state) || state.left == Some(0)),
+            None => state.handed.is_empty() && (state.unfetched.is_empty() && nothing_left(state) || state.left == Some(0)),
         };
         self.rest.is_empty()
             && self.waiting.is_empty()

@@ -22,6 +22,7 @@
 //!   collated    conditions and orders that an index with sort keys serves
 //!   properties  keys, order and nullability of rows
 //!   lower       nodes one by one: columns pruned, numbers turned into ordinals, sorts left out where an index gives the order
+//!   late_fetch  wide columns are read after the LIMIT
 //!   modify      INSERT, UPDATE, DELETE, row locks
 //!   limits      how much planning may copy, repeat and nest
 //!   estimate    rows
@@ -47,6 +48,7 @@ mod index_union;
 mod inline;
 mod join;
 mod key_lookup;
+mod late_fetch;
 pub(super) mod limits;
 mod lower;
 mod modify;
@@ -107,6 +109,9 @@ fn rewrite_and_lower(bound: Bound, finished: Finished, cx: &PlanContext<'_>, ste
     let goal = fraction.map(|fraction| (lowerer.estimates().rows(&rel) * fraction).max(1.0));
     let phys = lowerer.lower(&rel, &need, &[], goal)?;
     let mut plan = if bound.returns_rows { lowerer.exactly(phys, &ids) } else { phys.plan };
+    if !writes {
+        late_fetch::rewrite(&mut plan, cx.catalog);
+    }
     if bound.returns_rows {
         plan.columns = bound
             .output
