@@ -22,6 +22,28 @@ pub struct Stop {
     state: AtomicU64,
     /// Bytes by which the present piece of work has grown the heap.
     grown: AtomicUsize,
+    /// Its tasks that wait for a disk read.
+    disk_waits: AtomicUsize,
+}
+
+/// Marks the running task's work as waiting for a disk read, until this is dropped.
+#[derive(Debug)]
+#[must_use]
+pub struct DiskWait(Option<Arc<Stop>>);
+
+impl DiskWait {
+    /// Begins the wait.
+    pub fn begin() -> Self {
+        DiskWait(current().inspect(|stop| _ = stop.disk_waits.fetch_add(1, Ordering::Relaxed)))
+    }
+}
+
+impl Drop for DiskWait {
+    fn drop(&mut self) {
+        if let Some(stop) = &self.0 {
+            stop.disk_waits.fetch_sub(1, Ordering::Relaxed);
+        }
+    }
 }
 
 /// The reason that the allocator gives ([`crate::memory::heap`]).
@@ -57,6 +79,11 @@ impl Stop {
     /// Asks this piece of work to stop, if it is still the one that is being done.
     pub fn ask_piece(&self, piece: Piece, why: NonZeroU8) {
         let _ = self.state.compare_exchange(piece.0, piece.0 | u64::from(why.get()), Ordering::AcqRel, Ordering::Acquire);
+    }
+
+    /// Whether the work waits for a disk read on this node.
+    pub fn waits_for_disk(&self) -> bool {
+        self.disk_waits.load(Ordering::Relaxed) > 0
     }
 
     /// Why to stop, if somebody has asked.

@@ -17,6 +17,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
+use crate::disk_reads::ReadSpeed;
+use crate::mvcc::ChangedKeys;
+
 /// The ordered key spaces of a store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Space {
@@ -205,6 +208,18 @@ pub trait Engine: Reader + std::fmt::Debug + 'static {
     /// Whether flushes or compactions lag so far that the engine will soon stall all writers. Bulk writers wait then.
     fn is_backlogged(&self) -> bool {
         false
+    }
+    /// How long recent cache misses took. An engine that answers anything but `Fast` obeys [`crate::disk_reads::cache_only`].
+    fn read_speed(&self) -> ReadSpeed {
+        ReadSpeed::Fast
+    }
+    /// The capacity of the block cache, if there is one.
+    fn cache_bytes(&self) -> Option<u64> {
+        None
+    }
+    /// The keys at which [`Engine::apply`] has put versions. Without them, garbage collection scans every range in every round.
+    fn changed_keys(&self) -> Option<&ChangedKeys> {
+        None
     }
     /// Writes log records: readable now, durable after [`Engine::sync`].
     fn append(&self, batch: &Batch) -> Result<()>;

@@ -29,6 +29,7 @@ use parking_lot::{Mutex, RwLock};
 use rand::Rng as _;
 
 use crate::engine::{Batch, BatchOp, Cursor, Engine, Reader, Result, Space, StorageError};
+use crate::mvcc::ChangedKeys;
 
 type Map = BTreeMap<Bytes, Bytes>;
 type Maps = [Arc<Map>; Space::ALL.len()];
@@ -55,6 +56,7 @@ pub type FaultHook = Arc<dyn Fn(DiskOp) -> Result<()> + Send + Sync>;
 pub struct MemoryEngine {
     state: RwLock<State>,
     hook: Mutex<Option<FaultHook>>,
+    changed_keys: ChangedKeys,
 }
 
 #[derive(Default)]
@@ -99,7 +101,7 @@ impl fmt::Debug for MemoryEngine {
 impl MemoryEngine {
     /// An empty disk without a capacity limit.
     pub fn new() -> Self {
-        MemoryEngine { state: RwLock::new(State::default()), hook: Mutex::new(None) }
+        MemoryEngine { state: RwLock::new(State::default()), hook: Mutex::new(None), changed_keys: ChangedKeys::default() }
     }
 
     /// Ends this engine and returns the disk as the next incarnation finds it: everything synced and flushed, and of the rest
@@ -149,7 +151,7 @@ impl MemoryEngine {
         state.visible = Maps::default();
         let used = maps.iter().flat_map(|m| m.iter()).map(|(k, v)| (k.len() + v.len()) as u64).sum();
         let next = State { visible: maps.clone(), durable: unshared(&maps), capacity: state.capacity, used, ..State::default() };
-        MemoryEngine { state: RwLock::new(next), hook: Mutex::new(None) }
+        MemoryEngine { state: RwLock::new(next), hook: Mutex::new(None), changed_keys: ChangedKeys::of_used_store() }
     }
 
     /// Limits the bytes of keys and values; writes beyond are refused with [`StorageError::DiskFull`] until it is raised or
@@ -321,7 +323,12 @@ impl Engine for MemoryEngine {
         state.write_visible(batch);
         state.unflushed.push(batch.clone());
         state.counters.bytes_applied += batch.bytes();
+        self.changed_keys.note(batch);
         Ok(())
+    }
+
+    fn changed_keys(&self) -> Option<&ChangedKeys> {
+        Some(&self.changed_keys)
     }
 
     fn flush(&self) -> Result<()> {

@@ -137,6 +137,12 @@ fn evicted_reads_still_push_writers() {
     all_right((1..=4).map(|seed| Plan::with(seed, Overrides { evict: true, ..Overrides::default() })).collect());
 }
 
+/// Every first read misses the cache, so leases move and others write while requests wait for the disk.
+#[test]
+fn requests_survive_their_cache_misses() {
+    all_right((1..=12).map(|seed| Plan::with(seed, Overrides { cold: true, spill: seed % 3 == 0, ..Overrides::default() })).collect());
+}
+
 /// The seed passes, and fails without the mechanism with a message that contains `words`.
 #[cfg(debug_assertions)]
 fn assert_needs(mechanism: meridian_clock::controls::Mechanism, seed: u64, overrides: Overrides, words: &str) {
@@ -169,6 +175,11 @@ mod controls_of_large_clusters {
     #[test]
     fn election_pacing() {
         assert_needs(Mechanism::ElectionPacing, 1, outage(3, Outage::Nodes, 300), "[availability]");
+    }
+
+    #[test]
+    fn missed_reads() {
+        assert_needs(Mechanism::MissedReads, 1, Overrides { cold: true, faults: Some(Vec::new()), ..Overrides::default() }, "");
     }
 
     #[test]

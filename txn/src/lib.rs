@@ -47,7 +47,7 @@ mod system;
 pub use attempt::coordinator;
 pub use borders::{forget_borders, keep_border, release_borders, split_for_good};
 pub use config::{CacheKind, Config};
-pub use leaseholder::Leaseholders;
+pub use leaseholder::{Leaseholders, RowCacheUsage};
 pub use node::{Foundation, Node};
 pub use record::staged_at;
 pub use residency::prepare;

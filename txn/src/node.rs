@@ -151,6 +151,16 @@ impl Node {
         self.gateway.router.leaseholders().row_cache_bytes()
     }
 
+    /// The use of the memory for rows.
+    pub fn row_cache_usage(&self) -> crate::RowCacheUsage {
+        self.gateway.router.leaseholders().row_cache_usage()
+    }
+
+    /// Changes the memory for rows, which begins as [`Config::row_cache_bytes`]. A cache that holds more shrinks as it replaces rows.
+    pub fn resize_row_cache(&self, bytes: usize) {
+        self.gateway.router.leaseholders().resize_row_cache(bytes);
+    }
+
     /// Sets the memory of all timestamp caches, which is a tenth of the row cache's otherwise. The simulator makes it tiny.
     pub fn limit_timestamp_caches(&self, bytes: usize) {
         self.gateway.router.leaseholders().limit_timestamp_caches(bytes);

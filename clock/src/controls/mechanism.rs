@@ -24,6 +24,8 @@ pub enum Mechanism {
     ElectionPacing,
     /// A read mark that the timestamp cache evicts raises the low-water mark. Off: the cache forgets the read.
     EvictedReads,
+    /// A leaseholder loads a block that is not in the cache, and evaluates the request again. Off: a point read takes a miss for "no row".
+    MissedReads,
 }
 
 impl Mechanism {
@@ -36,6 +38,7 @@ impl Mechanism {
         Mechanism::Relays,
         Mechanism::ElectionPacing,
         Mechanism::EvictedReads,
+        Mechanism::MissedReads,
     ];
 
     /// All of them.

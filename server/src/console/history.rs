@@ -50,6 +50,9 @@ pub(super) struct Sample {
     pub statement_latencies: Latencies,
     /// The mean duration of the log's syncs; `None` if none finished.
     pub sync_ms: Option<f64>,
+    /// Reads of data files, and their mean duration.
+    pub reads_per_second: f64,
+    pub read_ms: Option<f64>,
 }
 
 /// The samples of one node, oldest first.
@@ -93,6 +96,9 @@ pub(super) struct Point {
     pub p99_ms: Option<f64>,
     /// The highest mean sync duration among the nodes.
     pub slowest_sync_ms: Option<f64>,
+    pub reads_per_second: f64,
+    /// The highest mean read duration among the nodes.
+    pub slowest_read_ms: Option<f64>,
 }
 
 /// Sums the samples after `time` over all nodes. Percentiles come from the summed buckets.
@@ -111,6 +117,8 @@ pub(super) fn cluster_points<'a>(histories: impl IntoIterator<Item = &'a History
             p50_ms: latencies.quantile_ms(0.5),
             p99_ms: latencies.quantile_ms(0.99),
             slowest_sync_ms: samples.iter().filter_map(|sample| sample.sync_ms).reduce(f64::max),
+            reads_per_second: samples.iter().map(|sample| sample.reads_per_second).sum(),
+            slowest_read_ms: samples.iter().filter_map(|sample| sample.read_ms).reduce(f64::max),
         }
     };
     by_time.into_iter().map(point).collect()

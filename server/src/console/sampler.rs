@@ -12,6 +12,7 @@ use crate::http::{HistogramMetric, Metric, NodeStatus};
 
 const STATEMENT_DURATIONS: &str = "meridian_sql_statement_duration_seconds";
 const SYNC_DURATIONS: &str = "meridian_storage_sync_duration_seconds";
+const READ_DURATIONS: &str = "meridian_storage_read_duration_seconds";
 
 /// The present values of the metrics that the health page shows or warns about.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -89,14 +90,19 @@ impl Reading {
         let seconds = self.at.duration_since(previous.at).as_secs_f64().max(f64::EPSILON);
         let rate = |name: &str| self.value(name).unwrap_or(0).saturating_sub(previous.value(name).unwrap_or(0)) as f64 / seconds;
         let both = |name: &str| self.histogram(name).zip(previous.histogram(name));
-        let syncs = both(SYNC_DURATIONS).filter(|(now, before)| now.count > before.count);
+        let mean_ms = |name: &str| {
+            let (now, before) = both(name).filter(|(now, before)| now.count > before.count)?;
+            Some(1000.0 * (now.sum - before.sum) / (now.count - before.count) as f64)
+        };
         Sample {
             time,
             statements_per_second: rate("sql_statements_total"),
             errors_per_second: rate("sql_errors_total"),
             retries_per_second: rate("sql_retries_total"),
             statement_latencies: both(STATEMENT_DURATIONS).map(|(now, before)| observed_between(before, now)).unwrap_or_default(),
-            sync_ms: syncs.map(|(now, before)| 1000.0 * (now.sum - before.sum) / (now.count - before.count) as f64),
+            sync_ms: mean_ms(SYNC_DURATIONS),
+            reads_per_second: both(READ_DURATIONS).map_or(0, |(now, before)| now.count.saturating_sub(before.count)) as f64 / seconds,
+            read_ms: mean_ms(READ_DURATIONS),
         }
     }
 }

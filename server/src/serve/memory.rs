@@ -26,6 +26,9 @@ const UNKNOWN_MACHINE_BYTES: usize = 4 << 30;
 const OUTSIDE_HEAP_BYTES: usize = 64 << 20;
 /// The heap of an idle node: catalog, plans, Raft, connections.
 const IDLE_HEAP_BYTES: usize = 32 << 20;
+/// Memtables get the budget divided by this, if that is more than their default, up to the second number.
+const MEMTABLE_DIVISOR: usize = 64;
+const MEMTABLE_BYTES_MAX: usize = 1 << 30;
 /// The cache gets at most this share of what it divides with statements.
 const CACHE_PERCENT_MAX: usize = 70;
 /// By default the cache is the budget divided by this.
@@ -67,13 +70,13 @@ impl MemoryPlan {
     }
 
     fn divide(total: usize, wanted_cache: usize) -> Self {
-        let memtables = RocksOptions::default().memtable_bytes.min(total / 8);
+        let memtables = (total / MEMTABLE_DIVISOR).clamp(RocksOptions::default().memtable_bytes, MEMTABLE_BYTES_MAX).min(total / 8);
         let shared = total - OUTSIDE_HEAP_BYTES - IDLE_HEAP_BYTES - memtables;
         let cache = wanted_cache.min(shared / 100 * CACHE_PERCENT_MAX);
         MemoryPlan { total, memtables, cache, statements: Budget::new(shared - cache) }
     }
 
-    /// The part of the cache that holds blocks of the store.
+    /// The part of the cache that holds blocks of the store, at first and at least (`cache_balance`).
     pub fn block_cache(&self) -> usize {
         self.cache / 4
     }
@@ -155,6 +158,11 @@ mod tests {
         assert_eq!((roomy.memtables >> 20, roomy.cache >> 20, roomy.statements.limit() >> 20), (96, 256, 320));
         let tight = MemoryPlan::divide(BUDGET_MIB_MIN << 20, 4096 << 20);
         assert_eq!((tight.memtables >> 20, tight.cache >> 20, tight.statements.limit() >> 20), (32, 89, 38));
+    }
+
+    #[test]
+    fn memtables_follow_the_budget() {
+        assert_eq!([1, 16, 256].map(|gib| MemoryPlan::divide(gib << 30, 0).memtables >> 20), [96, 256, 1024]);
     }
 
     #[test]

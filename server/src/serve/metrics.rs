@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use meridian_clock::histogram::{Histogram, HistogramSnapshot};
+use meridian_storage::disk_reads::{self, READ_DURATION};
 use meridian_storage::rocks::SYNC_DURATION;
 
 use crate::http::{HistogramMetric, Metric};
@@ -14,7 +15,10 @@ pub(super) fn histograms(node: Option<&Node>) -> Vec<HistogramMetric> {
         let HistogramSnapshot { buckets, sum, count } = histogram.snapshot();
         HistogramMetric { name: format!("meridian_{name}"), help, buckets, sum, count }
     };
-    let mut histograms = vec![read("storage_sync_duration_seconds", "Duration of syncs of the log.", &SYNC_DURATION)];
+    let mut histograms = vec![
+        read("storage_sync_duration_seconds", "Duration of syncs of the log.", &SYNC_DURATION),
+        read("storage_read_duration_seconds", "Duration of reads of data files, without compactions.", &READ_DURATION),
+    ];
     if let Some(node) = node {
         let levels = &node.database.service_levels;
         histograms.push(read("sql_statement_duration_seconds", "Duration of statements, failed ones included.", &levels.statements));
@@ -23,12 +27,13 @@ pub(super) fn histograms(node: Option<&Node>) -> Vec<HistogramMetric> {
     histograms
 }
 
-/// Server errors, peers, leaderless ranges and Raft activity.
+/// Server errors, peers, leaderless ranges, Raft activity and bytes read.
 pub(super) fn of_node(node: &Node) -> Vec<Metric> {
     let (peers, live) = node.registry.peer_count();
     let (raft, server_errors) = (node.store.raft_counters(), node.database.service_levels.server_errors.load(Ordering::Relaxed));
     vec![
         Metric::counter("sql_server_errors_total", "Statements that failed through a fault or a limit of the database.", server_errors),
+        Metric::counter("storage_read_bytes_total", "Bytes read from data files, without compactions.", disk_reads::bytes_read()),
         Metric::gauge("peers", "Other members of the cluster.", peers as u64),
         Metric::gauge("peers_live", "Other members that this node has heard from recently.", live as u64),
         Metric::gauge("ranges_leaderless", "Ranges with a replica here that knows of no live leader.", node.store.leaderless_ranges()),
@@ -45,6 +50,7 @@ pub(super) fn storage_help(name: &str) -> &'static str {
         "background_errors" => "Flushes and compactions that failed.",
         "block_cache_bytes" => "Memory in use by the block cache.",
         "block_cache_hits" => "Block reads served from the block cache.",
+        "block_cache_limit_bytes" => "The share of the cache that blocks have at present.",
         "block_cache_misses" => "Block reads that went to a file.",
         "bytes_appended" => "Bytes appended to the Raft logs.",
         "bytes_applied" => "Bytes applied to the data.",

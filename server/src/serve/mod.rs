@@ -17,6 +17,7 @@
 //!   greeting   what the person at the terminal is told
 //! ```
 
+mod cache_balance;
 mod clients;
 mod cluster;
 mod console;
@@ -145,7 +146,7 @@ pub(crate) async fn run_with(node: NodeOptions, peers: Option<PeerOptions>) -> R
     let memory = MemoryPlan::apply(&flags.store)?;
     let keys_hangup = signal(SignalKind::hangup())?;
     let keys = encryption.load().await?;
-    let engine = store::open(&flags.store, &memory, &keys, files.store, has_peers)?;
+    let (engine, block_cache) = store::open(&flags.store, &memory, &keys, files.store, has_peers)?;
     if keys.current().is_some() {
         meridian_storage::encryption::encrypt_temporary_files();
         tasks.spawn(encryption.follow(keys, keys_hangup));
@@ -208,7 +209,7 @@ pub(crate) async fn run_with(node: NodeOptions, peers: Option<PeerOptions>) -> R
         found: single,
         spill_dir,
         registry: cluster::registry_options(&options),
-        store: cluster::store(&options, snapshot_rate_mib),
+        store: cluster::store(&options, snapshot_rate_mib, status.memory.memtables),
         placement: cluster::placement(&options),
         txn: store::txn_config(&flags.store, &status.memory, collected_below),
     };
@@ -221,6 +222,7 @@ pub(crate) async fn run_with(node: NodeOptions, peers: Option<PeerOptions>) -> R
         () = ends.asked() => return Ok(()),
         node = Node::start(foundation) => Arc::new(node?),
     };
+    tasks.spawn(cache_balance::run(block_cache, node.kv.clone(), status.memory.cache));
     node.database.show_door(security.door.clone());
     if let Some(audit) = &security.audit {
         node.database.tell(audit.clone());

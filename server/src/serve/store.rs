@@ -9,8 +9,10 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use meridian_clock::thresholds;
 use meridian_replication::registry::SET_ASIDE_META_KEY;
+use meridian_storage::cold::ColdEngine;
+use meridian_storage::disk_reads::ReadSpeed;
 use meridian_storage::encryption::Keyring;
-use meridian_storage::rocks::{self, RocksEngine, RocksOptions, Trouble};
+use meridian_storage::rocks::{self, BlockCache, RocksEngine, RocksOptions, Trouble};
 use meridian_storage::{Batch, Engine, Reader, Space, StorageError};
 use meridian_txn::Config as TxnConfig;
 
@@ -46,7 +48,7 @@ pub struct StoreFlags {
     /// default is 80% of the machine's memory, or of the cgroup's limit if that is lower.
     #[arg(long, help_heading = "Memory")]
     pub memory_mib: Option<usize>,
-    /// Cache size in MiB. Storage blocks get a quarter, frequently read rows up to five eighths, and columns for aggregation the rest.
+    /// Cache size in MiB. Columns for aggregation get an eighth. Storage blocks and frequently read rows share the rest, by their hit rates.
     /// `auto` is a third of --memory-mib.
     #[arg(long, value_parser = memory::parse_cache_mib, default_value = "auto", help_heading = "Memory")]
     pub cache_mib: usize,
@@ -86,7 +88,13 @@ fn note_set_aside(engine: &RocksEngine, lies_there: bool) -> Result<()> {
 
 /// Opens the store, or creates it. A damaged one of a node that `has_peers` is put aside, and the node joins anew: the others have everything. Alone, a node with a
 /// damaged store serves nothing. At most `open_files` data files are kept open.
-pub(super) fn open(flags: &StoreFlags, memory: &MemoryPlan, keys: &Keyring, open_files: u64, has_peers: bool) -> Result<Arc<dyn Engine>> {
+pub(super) fn open(
+    flags: &StoreFlags,
+    memory: &MemoryPlan,
+    keys: &Keyring,
+    open_files: u64,
+    has_peers: bool,
+) -> Result<(Arc<dyn Engine>, BlockCache)> {
     let dir = &flags.data_dir;
     std::fs::create_dir_all(dir).with_context(|| format!("creating {}", dir.display()))?;
     crate::permissions::restrict_store(dir);
@@ -97,6 +105,7 @@ pub(super) fn open(flags: &StoreFlags, memory: &MemoryPlan, keys: &Keyring, open
         background_jobs,
         block_cache_bytes: memory.block_cache(),
         memtable_bytes: memory.memtables,
+        wal_bytes_max: RocksOptions::default().wal_bytes_max.max(2 * memory.memtables as u64),
         min_free_bytes: flags.min_free_mib << 20,
         open_files_max: i32::try_from(open_files).unwrap_or(i32::MAX),
         ..RocksOptions::default()
@@ -135,7 +144,14 @@ pub(super) fn open(flags: &StoreFlags, memory: &MemoryPlan, keys: &Keyring, open
     refuse_large_files_aloud();
     let dir = dir.clone();
     engine.on_trouble(Box::new(move |trouble| end(trouble, &dir, has_peers)));
-    Ok(Arc::new(engine))
+    let block_cache = engine.block_cache();
+    Ok((with_forced_misses(Arc::new(engine)), block_cache))
+}
+
+/// The test switch of debug builds: with `MERIDIAN_FORCE_MISSES`, every first read misses the cache.
+fn with_forced_misses(engine: Arc<dyn Engine>) -> Arc<dyn Engine> {
+    let is_forced = cfg!(debug_assertions) && std::env::var_os("MERIDIAN_FORCE_MISSES").is_some();
+    if is_forced { Arc::new(ColdEngine::new(engine, ReadSpeed::Slow)) } else { engine }
 }
 
 /// Threads for flushes and compactions: half of the processors that the affinity mask and the cgroup allow, and one more.

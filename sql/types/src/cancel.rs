@@ -181,6 +181,11 @@ impl Drop for Timer {
 }
 
 impl CancelToken {
+    /// Whether the statement waits for a disk read on this node.
+    pub fn waits_for_disk(&self) -> bool {
+        self.shared.stop.waits_for_disk()
+    }
+
     /// A token that nobody has cancelled, for the next statement: same flag owner, another deadline.
     pub fn with_deadline(&self, deadline: Option<Instant>) -> Self {
         CancelToken { shared: self.shared.clone(), deadline }

@@ -15,9 +15,14 @@ use bytes::Bytes;
 use meridian_clock::Timestamp;
 
 use super::format::{self, KeyBuf};
-use super::{Direction, read};
-use crate::engine::{Batch, Reader, Result, Space};
+use super::{ChangedKeys, Direction, KeyPrefixes, read};
+use crate::engine::{Batch, Cursor, Reader, Result, Space};
 use crate::key::{Key, Span};
+
+/// Entries that the walk steps over on its way to the next key, before it seeks.
+const STEPS_BEFORE_SEEK: usize = 4;
+/// A seek counts as this many visits.
+const SEEK_VISITS: usize = 32;
 
 /// How much one call of [`collect`] does.
 #[derive(Clone, Copy, Debug)]
@@ -66,59 +71,134 @@ pub fn collect_until_due(
     limits: CollectLimits,
     batch: &mut Batch,
 ) -> Result<(Collected, Timestamp)> {
-    let (mut done, mut due) = (Collected::default(), Timestamp::MAX);
-    if span.is_empty() {
-        return Ok((done, due));
-    }
-    let (lower, upper) = format::engine_span(span);
-    let mut cursor = reader.uncached_cursor(Space::Data, &lower, &upper)?;
-    let (mut prefix, mut unescaped) = (KeyBuf::new(), Vec::new());
-    cursor.seek_to_first();
-    while cursor.valid() {
-        let (n, _) = format::split_data_key(cursor.key())?;
-        prefix.clear();
-        prefix.extend_from_slice(&cursor.key()[..n]);
-        if done.visited >= limits.visits_max || done.removed >= limits.removals_max {
-            done.resume = Some(Bytes::copy_from_slice(format::user_key(&prefix, &mut unescaped)?));
-            return Ok((done, due));
-        }
-        // The newest at or below the horizon shields the older ones. If it is a tombstone it goes too, but only when no older version is left.
-        let mut shield: Option<Option<Bytes>> = None;
-        let (mut cut_short, mut newer) = (false, Timestamp::MAX);
-        while cursor.valid() && cursor.key().starts_with(&prefix) {
-            done.visited += 1;
-            let (_, ts) = format::split_data_key(cursor.key())?;
-            // A version goes when the horizon reaches the next one, and a tombstone when it reaches the tombstone itself.
-            due = due.min(newer);
-            newer = if ts > horizon { ts } else { Timestamp::MAX };
-            if ts > horizon && format::decode_version(cursor.value(), ts, cursor.key())?.value.is_none() {
-                due = due.min(ts);
-            }
-            if ts <= horizon {
-                if shield.is_none() {
-                    let tombstone = format::decode_version(cursor.value(), ts, cursor.key())?.value.is_none();
-                    shield = Some(tombstone.then(|| Bytes::copy_from_slice(cursor.key())));
-                } else if done.removed < limits.removals_max {
-                    batch.delete(Space::Data, Bytes::copy_from_slice(cursor.key()));
-                    done.removed += 1;
-                } else {
-                    cut_short = true;
-                    break;
+    let mut due = Timestamp::MAX;
+    let note = &mut |_: &[u8], first: Timestamp, _| due = due.min(first);
+    let done = Walk { horizon, limits, batch, done: Collected::default(), note }.over(reader, span, std::iter::once(span.clone()))?;
+    Ok((done, due))
+}
+
+/// [`collect`], for versions that `changed` does not know. It learns which keys will have garbage at a later horizon.
+pub fn collect_and_note(
+    reader: &dyn Reader,
+    span: &Span,
+    changed: &ChangedKeys,
+    horizon: Timestamp,
+    limits: CollectLimits,
+    batch: &mut Batch,
+) -> Result<Collected> {
+    let note = &mut |prefix: &[u8], _, last: Timestamp| changed.note_key(prefix, last);
+    Walk { horizon, limits, batch, done: Collected::default(), note }.over(reader, span, std::iter::once(span.clone()))
+}
+
+/// [`collect`] of those keys of `span` that are among `keys`.
+pub fn collect_keys(
+    reader: &dyn Reader,
+    span: &Span,
+    keys: &KeyPrefixes,
+    horizon: Timestamp,
+    limits: CollectLimits,
+    batch: &mut Batch,
+) -> Result<Collected> {
+    Walk { horizon, limits, batch, done: Collected::default(), note: &mut |_, _, _| {} }.over(reader, span, keys.within(span))
+}
+
+/// One page of collection.
+struct Walk<'a> {
+    horizon: Timestamp,
+    limits: CollectLimits,
+    batch: &'a mut Batch,
+    done: Collected,
+    /// Is told the engine prefix of each key that will have more garbage, with the first and the last horizon at which it will.
+    note: &'a mut dyn FnMut(&[u8], Timestamp, Timestamp),
+}
+
+impl Walk<'_> {
+    /// Walks `parts`, which ascend within `span`.
+    fn over(mut self, reader: &dyn Reader, span: &Span, parts: impl Iterator<Item = Span>) -> Result<Collected> {
+        let mut parts = parts.filter(|part| !part.is_empty()).peekable();
+        let Some(first) = parts.peek() else { return Ok(self.done) };
+        let mut cursor = reader.uncached_cursor(Space::Data, &format::engine_bound(&first.start), &format::engine_bound(&span.end))?;
+        let mut prefix = KeyBuf::new();
+        cursor.seek_to_first();
+        for part in parts {
+            let (lower, upper) = format::engine_span(&part);
+            self.move_to(&mut *cursor, &lower);
+            while cursor.valid() && (*cursor.key() < *upper || self.is_full()) {
+                let (n, _) = format::split_data_key(cursor.key())?;
+                prefix.clear();
+                prefix.extend_from_slice(&cursor.key()[..n]);
+                if self.is_full() || !self.visit_key(&mut *cursor, &prefix)? {
+                    self.done.resume = Some(Bytes::copy_from_slice(format::user_key(&prefix, &mut Vec::new())?));
+                    return Ok(self.done);
                 }
+            }
+            if !cursor.valid() {
+                break;
+            }
+        }
+        cursor.status().map(|()| self.done)
+    }
+
+    fn is_full(&self) -> bool {
+        self.done.visited >= self.limits.visits_max || self.done.removed >= self.limits.removals_max
+    }
+
+    /// Moves forward to the first entry at or above `lower`.
+    fn move_to(&mut self, cursor: &mut dyn Cursor, lower: &[u8]) {
+        for _ in 0..STEPS_BEFORE_SEEK {
+            if !cursor.valid() || cursor.key() >= lower {
+                return;
             }
             cursor.next();
         }
-        if cut_short {
-            done.resume = Some(Bytes::copy_from_slice(format::user_key(&prefix, &mut unescaped)?));
-            return Ok((done, due));
-        }
-        if let Some(Some(tombstone)) = shield {
-            batch.delete(Space::Data, tombstone);
-            done.removed += 1;
+        if cursor.valid() {
+            self.done.visited += SEEK_VISITS;
+            cursor.seek(lower);
         }
     }
-    cursor.status()?;
-    Ok((done, due))
+
+    /// Goes through the versions of one key. `false`: the limit of removals has cut that short.
+    fn visit_key(&mut self, cursor: &mut dyn Cursor, prefix: &[u8]) -> Result<bool> {
+        // The newest at or below the horizon shields the older ones. If it is a tombstone it goes too, but only when no older version is left.
+        let mut shield: Option<Option<Bytes>> = None;
+        let (mut due, mut newest, mut newer) = (Timestamp::MAX, Timestamp::ZERO, Timestamp::MAX);
+        while let Some((key, value)) = cursor.entry().filter(|(key, _)| key.starts_with(prefix)) {
+            self.done.visited += 1;
+            let (_, ts) = format::split_data_key(key)?;
+            // A version goes when the horizon reaches the next one, and a tombstone when it reaches the tombstone itself.
+            (due, newest) = (due.min(newer), newest.max(ts));
+            newer = if ts > self.horizon { ts } else { Timestamp::MAX };
+            if shield.is_none() {
+                let is_tombstone = format::decode_version(value, ts, key)?.value.is_none();
+                if ts <= self.horizon {
+                    shield = Some(is_tombstone.then(|| Bytes::copy_from_slice(key)));
+                } else if is_tombstone {
+                    due = due.min(ts);
+                }
+            } else if self.done.removed < self.limits.removals_max {
+                self.remove(Bytes::copy_from_slice(key));
+            } else {
+                break;
+            }
+            cursor.next();
+        }
+        if due < Timestamp::MAX {
+            (self.note)(prefix, due, newest);
+        }
+        if !cursor.valid() {
+            // After an error, older versions may be left.
+            cursor.status()?;
+        } else if cursor.key().starts_with(prefix) {
+            return Ok(false);
+        }
+        shield.flatten().into_iter().for_each(|tombstone| self.remove(tombstone));
+        Ok(true)
+    }
+
+    fn remove(&mut self, engine_key: Bytes) {
+        self.batch.delete(Space::Data, engine_key);
+        self.done.removed += 1;
+    }
 }
 
 /// A digest to compare between replicas.

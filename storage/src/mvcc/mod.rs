@@ -9,13 +9,15 @@
 //!
 //! `format` says how all this looks on disk, `read` how it is found, `collect` how old versions go, `cut` where a span
 //! is cut so that several can read it. `intent_cursor` walks over intents, `spill` has those of running transactions, and `split_key` halves a range.
-//! `export` reads versions for backups.
+//! `export` reads versions for backups. `changed_keys` tells collection where to look, as `key_prefixes`.
 
+mod changed_keys;
 mod collect;
 mod cut;
 mod export;
 mod format;
 mod intent_cursor;
+mod key_prefixes;
 mod read;
 mod spill;
 mod split_key;
@@ -34,11 +36,16 @@ use crate::engine::{Batch, BatchOp, Reader, Result, Space};
 use crate::key::{INDEX_PREFIX_BYTES, Key, Span, TABLE_PREFIX};
 use format::KeyBuf;
 
-pub use collect::{Checksum, CollectLimits, Collected, checksum, checksum_state, collect, collect_until_due, collection_horizon};
+pub use changed_keys::ChangedKeys;
+pub use collect::{
+    Checksum, CollectLimits, Collected, checksum, checksum_state, collect, collect_and_note, collect_keys, collect_until_due,
+    collection_horizon,
+};
 pub use cut::cuts;
 pub use export::{Export, ExportPage, ExportedVersion, Selection, WrittenVersions, unpack_versions};
 pub use format::{engine_bound, engine_span};
 pub use intent_cursor::{IntentReading, find_intent, scan_with_intents};
+pub use key_prefixes::KeyPrefixes;
 pub use spill::{IntentHead, SequencedIntent, SpillBatch};
 pub use split_key::{split_key, stored_bytes};
 
@@ -124,6 +131,14 @@ pub fn scan(
 /// The timestamp of the newest version of any key in `span`, if it lies above `above`: "did anything land here since?".
 pub fn newest_above(reader: &dyn Reader, span: &Span, above: Timestamp) -> Result<Option<Timestamp>> {
     read::newest_above(reader, span, above)
+}
+
+/// The bounds in [`Space::Data`] of the index that a key of that space belongs to.
+pub fn index_bounds(engine_key: &[u8]) -> Result<(Bytes, Bytes)> {
+    let (length, _) = format::split_data_key(engine_key)?;
+    let mut unescaped = Vec::new();
+    let key = format::user_key(&engine_key[..length], &mut unescaped)?;
+    Ok(engine_span(&Span::prefix(Key::copy_from_slice(&key[..key.len().min(INDEX_PREFIX_BYTES)]))))
 }
 
 /// Where a batch puts versions with one timestamp, as the engine's keys begin.

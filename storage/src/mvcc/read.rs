@@ -158,7 +158,11 @@ fn newest_backwards(
         stored.clear();
         stored.extend_from_slice(cursor.value());
         cursor.prev();
-        if !cursor.valid() || !cursor.key().starts_with(prefix) {
+        if !cursor.valid() {
+            // After an error, a newer version may follow.
+            return cursor.status().map(|()| ts);
+        }
+        if !cursor.key().starts_with(prefix) {
             return Ok(ts);
         }
         let newer = format::split_data_key(cursor.key())?.1;

@@ -25,11 +25,9 @@ unsafe extern "C" {
     fn meridian_encrypted_env(callbacks: *const Callbacks) -> *mut rocksdb_env_t;
 }
 
-/// Has a database with these options encrypt its files, if there is a key.
-pub(super) fn encrypt(options: &mut Options, keys: &Keyring) {
-    if keys.current().is_none() {
-        return;
-    }
+/// Has a database with these options encrypt its files, if there is a key. Returns the environment that `options` then owns.
+pub(super) fn encrypt(options: &mut Options, keys: &Keyring) -> Option<*const rocksdb_env_t> {
+    keys.current()?;
     let callbacks = Callbacks {
         keyring: Box::into_raw(Box::new(keys.clone())),
         header_bytes: HEADER_BYTES as u64,
@@ -40,9 +38,14 @@ pub(super) fn encrypt(options: &mut Options, keys: &Keyring) {
         release_cipher: release,
     };
     // SAFETY: the function copies the callbacks and returns a new environment, which `Env` then owns.
-    options.set_env(&unsafe { Env::from_raw(meridian_encrypted_env(&callbacks)) });
+    let (raw, env) = unsafe {
+        let raw = meridian_encrypted_env(&callbacks);
+        (raw, Env::from_raw(raw))
+    };
+    options.set_env(&env);
     // RocksDB's own log is plain text, and its lower levels print keys of rows.
     options.set_log_level(LogLevel::Error);
+    Some(raw.cast_const())
 }
 
 unsafe extern "C" fn release<T>(boxed: *mut T) {

@@ -8,12 +8,16 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 
+use rocksdb::WriteBufferManager;
+
 use crate::engine::{DiskSpace, Result, StorageError};
 
 /// What an answer of the file system is good for at most, in bytes written.
 const CREDIT_MAX: u64 = 16 << 20;
 /// The same for proposals, in bytes proposed: they are the door, and should close in time.
 const PROPOSAL_CREDIT_MAX: u64 = 64 << 10;
+/// The reserve covers the flush of so many bytes of memtables. What they hold beyond that counts as written.
+const RESERVED_MEMTABLE_BYTES: u64 = 96 << 20;
 
 /// What is about to be written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,8 +32,8 @@ pub(super) enum Admission {
     AppendDeletes,
 }
 
-#[derive(Debug)]
 pub(super) struct SpaceGuard {
+    memtables: WriteBufferManager,
     dir: PathBuf,
     c_dir: CString,
     min_free: AtomicU64,
@@ -42,9 +46,10 @@ pub(super) struct SpaceGuard {
 }
 
 impl SpaceGuard {
-    pub(super) fn new(dir: &Path, min_free: u64) -> Result<Self> {
+    pub(super) fn new(dir: &Path, min_free: u64, memtables: WriteBufferManager) -> Result<Self> {
         let c_dir = CString::new(dir.as_os_str().as_bytes()).map_err(|_| StorageError::Io("a path with a zero byte".into()))?;
         Ok(SpaceGuard {
+            memtables,
             dir: dir.to_owned(),
             c_dir,
             min_free: AtomicU64::new(min_free),
@@ -88,7 +93,8 @@ impl SpaceGuard {
         if lent.fetch_sub(bytes as i64, Ordering::Relaxed) > bytes as i64 {
             return Ok(());
         }
-        let free = self.free_bytes()?;
+        let unflushed = (self.memtables.get_usage() as u64).saturating_sub(RESERVED_MEMTABLE_BYTES);
+        let free = self.free_bytes()?.saturating_sub(unflushed);
         let reserve = self.min_free.load(Ordering::SeqCst);
         let threshold = match kind {
             Admission::Propose => reserve,

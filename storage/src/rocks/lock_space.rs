@@ -80,6 +80,11 @@ impl LockSpace {
         self.change(|state| state.unknown = UnknownSpans::all());
     }
 
+    /// Makes `span` known, if the look finds little there.
+    pub fn look_at(&self, span: &KeyRange, look: Look<'_>) {
+        self.change(|state| state.look_at(span, look));
+    }
+
     /// The value of `key`; `None`: RocksDB must be asked.
     pub fn get(&self, key: &[u8], look: Look<'_>) -> Option<Option<Bytes>> {
         self.ask(key, Bound::Included(key), look, |entries| entries.get(key).cloned())
@@ -111,7 +116,7 @@ impl LockSpace {
         let due = met.ask();
         drop(state);
         if let Some(span) = due {
-            self.change(|state| state.look_at(&span, look));
+            self.look_at(&span, look);
         }
         None
     }

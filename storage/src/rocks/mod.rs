@@ -43,7 +43,9 @@
 //!
 //! `Data` has a bloom filter over the key without its version, for blocks and for the memtable. So a point read asks one iterator for one prefix, and
 //! files without the key are not touched. The other spaces are read by whole key. `Lock` is in memory, but for spans that hold much (`lock_space`).
+//! Indexes and filters are partitioned (`options`). Every read of a file is timed, and gives up its thread's other work if the disk is slow (`read_meter`).
 
+mod block_cache;
 mod encrypted_env;
 mod examine;
 mod guard;
@@ -52,7 +54,11 @@ mod latency;
 mod lock_space;
 mod log_format;
 mod manifest;
+mod metered_env;
 mod numbers;
+mod options;
+mod read;
+mod read_meter;
 mod reclaim;
 mod rekey;
 mod rescue;
@@ -70,22 +76,27 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use rocksdb::statistics::{StatsLevel, Ticker};
+use rocksdb::statistics::Ticker;
 use rocksdb::{
-    BlockBasedOptions, BottommostLevelCompaction, Cache, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, DBCompressionType,
-    DBRawIteratorWithThreadMode, DBRecoveryMode, DBWithThreadMode, ErrorKind, FlushOptions, Options, Range, ReadOptions, SingleThreaded,
-    SliceTransform, SnapshotWithThreadMode, WriteBatch, WriteBufferManager, WriteOptions,
+    BottommostLevelCompaction, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, DBRecoveryMode, DBWithThreadMode, ErrorKind,
+    FlushOptions, Options, Range, SingleThreaded, WriteBatch, WriteBufferManager, WriteOptions,
 };
 
+use crate::disk_reads::ReadSpeed;
 use crate::encryption::{KeyId, Keyring};
-use crate::engine::{Batch, BatchOp, Bounds, Cursor, Engine, Reader, Result, Space, StorageError};
+use crate::engine::{Batch, BatchOp, Engine, Reader, Result, Space, StorageError};
+use crate::mvcc::ChangedKeys;
+pub use block_cache::{BlockCache, BlockCacheUsage};
 pub use examine::{Damage, DamagedFile, Examination, LogLoss, examine, examine_with, forget_damage};
 use guard::{Admission, SpaceGuard};
 pub use identity::{STORE_FORMAT, StoreId};
 pub use latency::SYNC_DURATION;
-use lock_space::{Entries, LOOK_MAX, LockSpace};
+use lock_space::LockSpace;
 use numbers::Numbers;
+use options::{database_options, family_options, plain_family_options};
 use parking_lot::Mutex;
+use read::{RocksSnapshot, bounded};
+use read_meter::ReadMeter;
 use reclaim::Reclaim;
 pub use rekey::keys_in_use;
 pub use rescue::{accept_loss, accept_loss_with, aside, read_all, read_all_with, set_aside, take_back};
@@ -100,12 +111,8 @@ type Db = DBWithThreadMode<SingleThreaded>;
 
 /// A range of fewer keys is deleted key by key: RocksDB's range tombstones make every later read of the family dearer.
 const RANGE_DELETE_FROM_KEYS: usize = 512;
-/// Deleted entries that a look at the lock space steps over.
-const SKIPS_MAX: u64 = 16_384;
 /// What a write takes in RocksDB's batch beside its bytes.
 const WRITE_OVERHEAD: usize = 12;
-/// Bytes of the version part of a `Data` key.
-const VERSION_BYTES: usize = 8;
 /// Log records up to this are votes, first entries of leaders and ends of transactions; what is new was refused before.
 const SMALL_RECORD_BYTES: u64 = 4096;
 /// A metadata proposal needs this much more free space than its append, so that the append is not refused after the proposal was admitted.
@@ -183,10 +190,14 @@ pub struct RocksEngine {
     scrub_bytes_per_second: u64,
     /// Kept for its statistics.
     options: Options,
-    cache: Cache,
+    cache: BlockCache,
+    meter: Arc<ReadMeter>,
+    changed_keys: ChangedKeys,
     id: StoreId,
     guard: SpaceGuard,
     locks: LockSpace,
+    /// The last span of the lock space that a look could not read from the cache.
+    missed_look: Mutex<Option<KeyRange>>,
     log_writes: WriteOptions,
     state_writes: WriteOptions,
     syncs: AtomicU64,
@@ -287,6 +298,9 @@ impl RocksEngine {
         let witness = Witness::begin(dir, &database, keys, last_number);
         engine.witness = Some(witness.map_err(|e| StorageError::Io(format!("{}: the witness: {e}", dir.display())))?);
         engine.numbers = Numbers::after(last_number);
+        if state == identity::State::Creating {
+            engine.changed_keys = ChangedKeys::default();
+        }
         identity::seal(dir, id)?;
         Ok(engine)
     }
@@ -323,9 +337,13 @@ impl RocksEngine {
         keys: &Keyring,
         open: impl FnOnce(&Options, Vec<ColumnFamilyDescriptor>) -> Result<Db, rocksdb::Error>,
     ) -> Result<Self> {
-        encrypted_env::encrypt(&mut db_options, keys);
-        let cache = Cache::new_hyper_clock_cache(options.block_cache_bytes, 0);
-        let families = Space::ALL.map(|space| ColumnFamilyDescriptor::new(family_name(space), family_options(space, options, &cache)));
+        let meter = Arc::new(ReadMeter::default());
+        metered_env::install(&mut db_options, keys, meter.clone());
+        let memtables = WriteBufferManager::new_write_buffer_manager(options.memtable_bytes, false);
+        db_options.set_write_buffer_manager(&memtables);
+        let cache = BlockCache::new(options.block_cache_bytes, &db_options);
+        let families =
+            Space::ALL.map(|space| ColumnFamilyDescriptor::new(family_name(space), family_options(space, options, &cache.cache)));
         let db = open(&db_options, families.into()).map_err(|e| opening(dir, &e))?;
         let (mut log_writes, mut state_writes) = (WriteOptions::new(), WriteOptions::new());
         log_writes.set_sync(false);
@@ -345,9 +363,12 @@ impl RocksEngine {
             scrub_bytes_per_second: options.scrub_bytes_per_second,
             options: db_options,
             cache,
+            meter,
+            changed_keys: ChangedKeys::of_used_store(),
             id,
-            guard: SpaceGuard::new(dir, options.min_free_bytes)?,
+            guard: SpaceGuard::new(dir, options.min_free_bytes, memtables)?,
             locks: LockSpace::default(),
+            missed_look: Mutex::default(),
             log_writes,
             state_writes,
             syncs: AtomicU64::new(0),
@@ -360,6 +381,17 @@ impl RocksEngine {
     /// The identity of this store, given when it was created.
     pub fn store_id(&self) -> StoreId {
         self.id
+    }
+
+    /// The store's block cache.
+    pub fn block_cache(&self) -> BlockCache {
+        self.cache.clone()
+    }
+
+    /// For tests: runs `hook` as a part of every read of a data file, except those of flushes and compactions. Only the first call has an effect.
+    #[doc(hidden)]
+    pub fn on_read(&self, hook: impl Fn() + Send + Sync + 'static) {
+        self.meter.hook.get_or_init(|| Box::new(hook));
     }
 
     /// Changes the reserve. Used by operators who need the last of the space, and by tests.
@@ -482,27 +514,6 @@ impl RocksEngine {
         Ok(out)
     }
 
-    /// What the lock space holds in `span`, if that is little. Not where one would have to step over many deleted entries to find out.
-    fn look_at_locks(&self, span: &KeyRange) -> Option<Entries> {
-        let mut options = ReadOptions::default();
-        options.set_total_order_seek(true);
-        if let Some(end) = &span.end {
-            options.set_iterate_upper_bound(&end[..]);
-        }
-        options.set_max_skippable_internal_keys(SKIPS_MAX);
-        let mut iterator = self.db.raw_iterator_cf_opt(self.family(Space::Lock).ok()?, options);
-        let mut found = Vec::new();
-        iterator.seek(&span.start);
-        while let Some((key, value)) = iterator.item() {
-            if found.len() == LOOK_MAX {
-                return None;
-            }
-            found.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
-            iterator.next();
-        }
-        iterator.status().is_ok().then_some(found)
-    }
-
     /// Deletes the keys of the range one by one if they are few; answers whether they were. The caller owns the range: nobody else writes there.
     fn delete_few(&self, out: &mut WriteBatch, space: Space, start: &Bytes, end: &Bytes) -> Result<bool> {
         let family = self.family(space)?;
@@ -533,50 +544,6 @@ impl Drop for RocksEngine {
     }
 }
 
-impl Reader for RocksEngine {
-    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>> {
-        if space == Space::Lock
-            && let Some(known) = self.locks.get(key, &|span| self.look_at_locks(span))
-        {
-            return Ok(known);
-        }
-        let found = self.db.get_pinned_cf(self.family(space)?, key).map_err(|error| self.unread(space, error))?;
-        Ok(found.map(|value| Bytes::copy_from_slice(&value)))
-    }
-
-    fn cursor<'a>(&'a self, space: Space, lower: &[u8], upper: &[u8]) -> Result<Box<dyn Cursor + 'a>> {
-        if space == Space::Lock
-            && let Some(cursor) = self.locks.cursor(lower, upper, &|span| self.look_at_locks(span))
-        {
-            return Ok(Box::new(cursor));
-        }
-        let iterator = self.db.raw_iterator_cf_opt(self.family(space)?, bounded(lower, upper));
-        Ok(Box::new(RocksCursor { engine: self, space, iterator }))
-    }
-
-    fn uncached_cursor<'a>(&'a self, space: Space, lower: &[u8], upper: &[u8]) -> Result<Box<dyn Cursor + 'a>> {
-        let mut options = bounded(lower, upper);
-        options.fill_cache(false);
-        Ok(Box::new(RocksCursor { engine: self, space, iterator: self.db.raw_iterator_cf_opt(self.family(space)?, options) }))
-    }
-
-    fn first_in(&self, space: Space, lower: &[u8], upper: &[u8]) -> Result<Option<(Bytes, Bytes)>> {
-        let options = point_options(space, lower, upper).unwrap_or_else(|| bounded(lower, upper));
-        first(&mut self.db.raw_iterator_cf_opt(self.family(space)?, options), lower, upper).map_err(|error| self.unread(space, error))
-    }
-
-    fn firsts(&self, space: Space, bounds: &[Bounds]) -> Result<Vec<Option<(Bytes, Bytes)>>> {
-        let Some((lower, upper)) = bounds.first() else { return Ok(Vec::new()) };
-        // One iterator for all keys: making one costs as much as a search, and the filters are asked at every seek.
-        if bounds.len() == 1 || !bounds.iter().all(|(lower, upper)| is_one_key(space, lower, upper)) {
-            return bounds.iter().map(|(lower, upper)| self.first_in(space, lower, upper)).collect();
-        }
-        let options = point_options(space, lower, upper).unwrap_or_else(|| bounded(lower, upper));
-        let mut iterator = self.db.raw_iterator_cf_opt(self.family(space)?, options);
-        bounds.iter().map(|(lower, upper)| first(&mut iterator, lower, upper).map_err(|error| self.unread(space, error))).collect()
-    }
-}
-
 impl Engine for RocksEngine {
     fn snapshot<'a>(&'a self) -> Box<dyn Reader + 'a> {
         Box::new(RocksSnapshot { engine: self, snapshot: self.db.snapshot() })
@@ -599,6 +566,18 @@ impl Engine for RocksEngine {
     fn is_backlogged(&self) -> bool {
         let reaches = |name: &str, limit: u64| Space::ALL.into_iter().any(|space| self.property_sum(&[space], name) >= limit);
         reaches("rocksdb.num-immutable-mem-table", BACKLOG_MEMTABLES) || reaches("rocksdb.num-files-at-level0", BACKLOG_LEVEL0_FILES)
+    }
+
+    fn read_speed(&self) -> ReadSpeed {
+        if self.meter.is_slow() { ReadSpeed::Slow } else { ReadSpeed::Fast }
+    }
+
+    fn cache_bytes(&self) -> Option<u64> {
+        Some(self.cache.capacity() as u64)
+    }
+
+    fn changed_keys(&self) -> Option<&ChangedKeys> {
+        Some(&self.changed_keys)
     }
 
     fn append(&self, batch: &Batch) -> Result<()> {
@@ -651,6 +630,7 @@ impl Engine for RocksEngine {
             self.locks.forget()
         }
         written?;
+        self.changed_keys.note(batch);
         self.reclaim.note_deletions(batch);
         self.bytes_applied.fetch_add(bytes, Ordering::Relaxed);
         Ok(())
@@ -674,6 +654,7 @@ impl Engine for RocksEngine {
             tracing::warn!(%error, "the store's files could not be brought under the current key; the store tries again");
         }
         self.look_at_files();
+        self.repeat_missed_look();
         let budget = self.scrub_bytes_per_second.saturating_mul(since_last.as_millis() as u64) / 1000;
         if let Err(error) = self.scrub.step(&self.db, budget) {
             let error = self.unread(Space::Data, error);
@@ -709,7 +690,8 @@ impl Engine for RocksEngine {
             ("compaction_bytes_written", self.options.get_ticker_count(Ticker::CompactWriteBytes)),
             ("block_cache_hits", self.options.get_ticker_count(Ticker::BlockCacheHit)),
             ("block_cache_misses", self.options.get_ticker_count(Ticker::BlockCacheMiss)),
-            ("block_cache_bytes", self.cache.get_usage() as u64),
+            ("block_cache_bytes", self.cache.usage().bytes as u64),
+            ("block_cache_limit_bytes", self.cache.capacity() as u64),
             (
                 "filter_skips",
                 self.options.get_ticker_count(Ticker::NonLastLevelSeekFiltered)
@@ -724,193 +706,6 @@ impl Engine for RocksEngine {
             ("background_errors", self.db.property_int_value("rocksdb.background-errors").ok().flatten().unwrap_or(0)),
         ]
     }
-}
-
-struct RocksSnapshot<'a> {
-    engine: &'a RocksEngine,
-    snapshot: SnapshotWithThreadMode<'a, Db>,
-}
-
-impl Reader for RocksSnapshot<'_> {
-    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>> {
-        let found = self.snapshot.get_pinned_cf(self.engine.family(space)?, key).map_err(|error| self.engine.unread(space, error))?;
-        Ok(found.map(|value| Bytes::copy_from_slice(&value)))
-    }
-
-    fn cursor<'a>(&'a self, space: Space, lower: &[u8], upper: &[u8]) -> Result<Box<dyn Cursor + 'a>> {
-        let iterator = self.snapshot.raw_iterator_cf_opt(self.engine.family(space)?, bounded(lower, upper));
-        Ok(Box::new(RocksCursor { engine: self.engine, space, iterator }))
-    }
-
-    fn uncached_cursor<'a>(&'a self, space: Space, lower: &[u8], upper: &[u8]) -> Result<Box<dyn Cursor + 'a>> {
-        let mut options = bounded(lower, upper);
-        options.fill_cache(false);
-        let iterator = self.snapshot.raw_iterator_cf_opt(self.engine.family(space)?, options);
-        Ok(Box::new(RocksCursor { engine: self.engine, space, iterator }))
-    }
-
-    fn first_in(&self, space: Space, lower: &[u8], upper: &[u8]) -> Result<Option<(Bytes, Bytes)>> {
-        let options = point_options(space, lower, upper).unwrap_or_else(|| bounded(lower, upper));
-        let mut iterator = self.snapshot.raw_iterator_cf_opt(self.engine.family(space)?, options);
-        first(&mut iterator, lower, upper).map_err(|error| self.engine.unread(space, error))
-    }
-}
-
-struct RocksCursor<'a> {
-    engine: &'a RocksEngine,
-    space: Space,
-    iterator: DBRawIteratorWithThreadMode<'a, Db>,
-}
-
-impl Cursor for RocksCursor<'_> {
-    fn seek(&mut self, key: &[u8]) {
-        self.iterator.seek(key);
-    }
-    fn seek_for_prev(&mut self, key: &[u8]) {
-        self.iterator.seek_for_prev(key);
-    }
-    fn seek_to_first(&mut self) {
-        self.iterator.seek_to_first();
-    }
-    fn seek_to_last(&mut self) {
-        self.iterator.seek_to_last();
-    }
-    fn next(&mut self) {
-        self.iterator.next();
-    }
-    fn prev(&mut self) {
-        self.iterator.prev();
-    }
-    fn valid(&self) -> bool {
-        self.iterator.valid()
-    }
-    fn key(&self) -> &[u8] {
-        self.iterator.key().unwrap_or_default()
-    }
-    fn value(&self) -> &[u8] {
-        self.iterator.value().unwrap_or_default()
-    }
-    fn entry(&self) -> Option<(&[u8], &[u8])> {
-        self.iterator.item()
-    }
-    fn status(&self) -> Result<()> {
-        self.iterator.status().map_err(|error| self.engine.unread(self.space, error))
-    }
-}
-
-fn first(iterator: &mut DBRawIteratorWithThreadMode<'_, Db>, lower: &[u8], upper: &[u8]) -> Result<Option<(Bytes, Bytes)>, rocksdb::Error> {
-    iterator.seek(lower);
-    match iterator.item() {
-        Some((key, value)) if key < upper => Ok(Some((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)))),
-        Some(_) => Ok(None),
-        None => iterator.status().map(|()| None),
-    }
-}
-
-/// An iterator over `[lower, upper)` that ignores prefixes and their filters.
-fn bounded(lower: &[u8], upper: &[u8]) -> ReadOptions {
-    let mut options = ReadOptions::default();
-    options.set_total_order_seek(true);
-    options.set_iterate_lower_bound(lower);
-    options.set_iterate_upper_bound(upper.max(lower));
-    options
-}
-
-/// Whether these are the bounds of the versions of one key: `lower` is a prefix that ends in 00 00 and a version, `upper` the same prefix ending in
-/// 00 01 (see `mvcc::format`).
-fn is_one_key(space: Space, lower: &[u8], upper: &[u8]) -> bool {
-    let prefix = lower.len().checked_sub(VERSION_BYTES).filter(|&n| n >= 2 && n == upper.len());
-    prefix.is_some_and(|n| space == Space::Data && lower[..n].ends_with(&[0, 0]) && upper[n - 1] == 1 && lower[..n - 1] == upper[..n - 1])
-}
-
-/// For the versions of one key: the filters apply, and no bounds have to be copied because the prefix ends the iteration.
-fn point_options(space: Space, lower: &[u8], upper: &[u8]) -> Option<ReadOptions> {
-    is_one_key(space, lower, upper).then(|| {
-        let mut options = ReadOptions::default();
-        options.set_prefix_same_as_start(true);
-        options
-    })
-}
-
-fn database_options(options: &RocksOptions) -> Options {
-    // A compaction waits for its last megabyte before it writes the next, so the log's fsync never queues behind more. The crate has no setter.
-    let mut db = Options::default().get_options_from_string("strict_bytes_per_sync=true").unwrap_or_default();
-    db.set_atomic_flush(true);
-    db.set_manual_wal_flush(true);
-    // The look before the opening has cut off what was never synced, and refused the store if anything else is not whole. Every other mode goes on after some
-    // damage, and says so in RocksDB's own log at most: the point-in-time mode replays up to the first damaged record, whatever was synced behind it.
-    db.set_wal_recovery_mode(DBRecoveryMode::AbsoluteConsistency);
-    db.set_track_and_verify_wals_in_manifest(true);
-    db.set_max_total_wal_size(options.wal_bytes_max);
-    db.set_write_buffer_manager(&WriteBufferManager::new_write_buffer_manager(options.memtable_bytes, false));
-    db.set_max_background_jobs(options.background_jobs.max(2));
-    db.set_max_open_files(options.open_files_max);
-    // Written steadily in the background instead of all at once, which would stall the log's fsync.
-    db.set_bytes_per_sync(1 << 20);
-    db.set_keep_log_file_num(4);
-    db.set_max_log_file_size(8 << 20);
-    db.set_stats_dump_period_sec(0);
-    db.enable_statistics();
-    db.set_statistics_level(StatsLevel::ExceptHistogramOrTimers);
-    db
-}
-
-fn family_options(space: Space, options: &RocksOptions, cache: &Cache) -> Options {
-    let mut family = Options::default();
-    let mut table = BlockBasedOptions::default();
-    table.set_block_cache(cache);
-    table.set_cache_index_and_filter_blocks(true);
-    table.set_cache_index_and_filter_blocks_with_high_priority(true);
-    table.set_pin_l0_filter_and_index_blocks_in_cache(true);
-    table.set_format_version(5);
-    table.set_block_size(16 << 10);
-    table.set_bloom_filter(10.0, false);
-    table.set_optimize_filters_for_memory(true);
-    family.set_level_compaction_dynamic_level_bytes(true);
-    family.set_write_buffer_size((options.memtable_bytes / 2).clamp(1 << 20, 64 << 20));
-    family.set_max_write_buffer_number(4);
-    family.set_target_file_size_base(options.file_bytes);
-    family.set_compression_type(DBCompressionType::Lz4);
-    match space {
-        Space::Data => {
-            table.set_whole_key_filtering(false);
-            family.set_prefix_extractor(SliceTransform::create("meridian.key", without_version, Some(has_version)));
-            family.set_memtable_prefix_bloom_ratio(0.1);
-            // Collected versions leave tombstones that every scan would step over.
-            family.add_compact_on_deletion_collector_factory(4096, 2048, 0.5);
-        }
-        Space::Lock => {
-            family.set_memtable_prefix_bloom_ratio(0.1);
-            family.set_memtable_whole_key_filtering(true);
-            // By density, not by share: a file that holds nothing but the range deletions of a load would have its intents merged while most of them still stand.
-            family.add_compact_on_deletion_collector_factory(1024, 256, 0.0);
-            short_lived(&mut family);
-        }
-        Space::Log => short_lived(&mut family),
-        Space::Meta => {}
-    }
-    family.set_block_based_table_factory(&table);
-    family
-}
-
-/// What RocksDB must know of a family to read it, and no more.
-fn plain_family_options(space: Space) -> Options {
-    family_options(space, &RocksOptions::default(), &Cache::new_hyper_clock_cache(1 << 20, 0))
-}
-
-/// Most of it is gone before it would be worth merging, or compressing.
-fn short_lived(family: &mut Options) {
-    family.set_level_zero_file_num_compaction_trigger(8);
-    let (fresh, merged) = (DBCompressionType::None, DBCompressionType::Lz4);
-    family.set_compression_per_level(&[fresh, merged, merged, merged, merged, merged, merged]);
-}
-
-fn without_version(key: &[u8]) -> &[u8] {
-    &key[..key.len() - VERSION_BYTES]
-}
-
-fn has_version(key: &[u8]) -> bool {
-    key.len().checked_sub(VERSION_BYTES).is_some_and(|n| key[..n].ends_with(&[0, 0]))
 }
 
 fn opening(dir: &Path, error: &rocksdb::Error) -> StorageError {

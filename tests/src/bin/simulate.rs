@@ -32,7 +32,7 @@ simulate [--seeds N] [--first S] [--threads T] [--until-found] [--no-shrink] [--
 simulate --seed S [--log FILTER] [--trace]
     one seed, with its story
 Instead of what the seed says: --nodes N  --clients N  --keys N  --millis N  --slow SHARE  --ttl MILLIS  --faults A,B|none  --strikes 1,2|none
-    --clock-error MILLIS  --narrow  --early  --counters  --wishes  --ahead  --spill  --changes  --evict
+    --clock-error MILLIS  --narrow  --early  --counters  --wishes  --ahead  --spill  --changes  --evict  --cold
 With one long outage on 3, 5 or 9 nodes, during which clients must commit: --availability [--outage nodes|region|link|pause] [--ranges N]
 With SQL sessions instead of key-value clients: --sql [--scenarios A,B] [--level rc|rr|ser]
 With a mechanism of the protocol taken out (debug builds): --without CONTROL (may be repeated)";
@@ -96,6 +96,7 @@ fn options() -> anyhow::Result<Option<Options>> {
             "--ahead" => plan.ahead = true,
             "--spill" => plan.spill = true,
             "--changes" => plan.changes = true,
+            "--cold" => plan.cold = true,
             "--evict" => plan.evict = true,
             "--availability" => plan.availability = true,
             "--outage" => plan.outage = Some(Outage::named(&value()?).context("--outage wants nodes, region, link or pause")?),

@@ -60,6 +60,10 @@ impl Engine for ArchivingDisk {
         self.disk.disk_space()
     }
 
+    fn changed_keys(&self) -> Option<&mvcc::ChangedKeys> {
+        self.disk.changed_keys()
+    }
+
     fn append(&self, batch: &Batch) -> Result<()> {
         self.disk.append(batch)
     }

@@ -13,6 +13,8 @@ use meridian_replication::store::time_mark;
 use meridian_replication::transport::Transport;
 use meridian_replication::transport::simulated::SimulatedNetwork;
 use meridian_replication::{Store, StoreConfig};
+use meridian_storage::cold::ColdEngine;
+use meridian_storage::disk_reads::ReadSpeed;
 use meridian_storage::engine::Engine;
 use meridian_storage::log_writer::{LogWriter, LogWriterMode, SyncTime};
 use meridian_storage::memory::MemoryEngine;
@@ -32,6 +34,8 @@ const FIRST_RANGE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// With this many bytes for all timestamp caches, the marks of running transactions are evicted.
 const TINY_TIMESTAMP_CACHES: usize = 2 << 10;
+/// What a cache miss takes with `--cold`, by seed and start of the process.
+const READ_LATENCIES: [Duration; 3] = [Duration::from_millis(1), Duration::from_millis(3), Duration::from_millis(10)];
 
 /// What outlives a process: its machine.
 pub struct Machine {
@@ -89,6 +93,8 @@ impl Process {
             Some(_) => ArchivingDisk::new(engine.clone(), machine.archive.clone()),
             None => engine.clone(),
         };
+        let speed = ReadSpeed::Simulated(READ_LATENCIES[(plan.seed + incarnation) as usize % READ_LATENCIES.len()]);
+        let disk = if plan.overrides.cold { Arc::new(ColdEngine::new(disk, speed)) } else { disk };
         let known = Store::ident(&*disk)?.map(|ident| Identity { node: ident.node, cluster: ident.cluster });
         let addresses = Addresses { rpc: address, ..Default::default() };
         let locality = Locality(vec![("region".into(), machine.region.clone())]);

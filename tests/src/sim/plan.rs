@@ -300,6 +300,8 @@ pub struct Overrides {
     pub changes: bool,
     /// With timestamp caches that evict all the time.
     pub evict: bool,
+    /// With disks on which every first read misses the cache, and takes time.
+    pub cold: bool,
     /// With one long outage, during which clients must commit.
     pub availability: bool,
     /// Which outage.
@@ -369,6 +371,9 @@ impl fmt::Display for Overrides {
         }
         if self.changes {
             write!(f, " --changes")?;
+        }
+        if self.cold {
+            write!(f, " --cold")?;
         }
         if self.evict {
             write!(f, " --evict")?;

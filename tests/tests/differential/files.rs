@@ -93,6 +93,12 @@ tests_with_switch! {
     triggers_and_keys triggers_reentrant
 }
 
+// The files that read and write rows in many ways, on a node where every first read misses the cache.
+tests_with_switch! {
+    forced_misses, "MERIDIAN_FORCE_MISSES" = "1";
+    current_of dml exclusion inverted joins point_statements queue savepoints sequences triggers_and_keys
+}
+
 // The files with many statements about one row, on a node that runs them by operators.
 tests_with_switch! {
     without_point_plans, "MERIDIAN_NO_POINT_PLANS" = "1";

@@ -567,7 +567,7 @@ impl Txn {
             return None;
         }
         // Locks, intents and errors are left to the ordinary way, which meets them again and handles them.
-        let reply = router.leaseholders().try_scan(&state, &self.header(), request).ok()?;
+        let reply = router.leaseholders().scan_without_waiting(&state, &self.header(), request)?;
         state.asked_at(self.client_node(), &request.span.start);
         self.count_range(state.id, true);
         Some(reply)

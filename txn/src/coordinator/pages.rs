@@ -25,6 +25,7 @@ use crate::leaseholder::{covered, span_of};
 use crate::request::{RangeScan, Request, Response, ScanReply};
 use crate::router::{Route, SendError, unexpected};
 use meridian_clock::{Timestamp, heavy, stop, trace};
+use meridian_storage::disk_reads::DiskReads;
 
 impl Txn {
     /// See `KvTxn::scan_parts`.
@@ -142,13 +143,14 @@ impl Txn {
             tasks.push(router.tasks.spawn(async move {
                 stop.iter().for_each(heavy::stops_with);
                 heavy::enter().await;
-                span.scope(pin!(of_task.send(&route, &header, Request::Scan(request)))).await
+                DiskReads::of(pin!(span.scope(pin!(of_task.send(&route, &header, Request::Scan(request)))))).await
             }));
         }
         let answers = self.guarded(pin!(async { Ok(join_all(tasks).await) })).await?;
         let mut pages = Vec::with_capacity(scans.len());
         for (request, answer) in asked.into_iter().zip(answers) {
-            pages.push(match answer {
+            answer.iter().for_each(|(_, reads)| reads.add_to_thread());
+            pages.push(match answer.map(|(answer, _)| answer) {
                 Ok(Ok(Response::Page(reply))) => Some(self.page(&request, reply)?),
                 Ok(Ok(other)) => return Err(unexpected(&other)),
                 Ok(Err(SendError::Kv(e))) => return Err(e),

@@ -68,7 +68,7 @@ pub(super) async fn send_read(
         if matches!(request, Request::Scan(_) | Request::Scans { .. }) {
             stay.begin().await;
         }
-        if let Some(answer) = router.read_nearby(header, &request) {
+        if let Some(answer) = router.load_nearby(header, &request).await {
             parallel.here.fetch_add(1, Ordering::Relaxed);
             return answer.map_err(SendError::Kv);
         }

@@ -149,6 +149,10 @@ impl Leaseholders {
                 self.wait_for_turn(state, *writers, since).await;
                 Ok(())
             }
+            Blocked::Disk(misses) => {
+                self.load_blocks(misses).await;
+                Ok(())
+            }
             Blocked::Lease => {
                 if since.elapsed() > LEASE_WAIT {
                     return Err(KvError::Unavailable(format!("{}: the lease does not reach the present", state.id)).into());

@@ -15,6 +15,8 @@ const NOTED_MAX: usize = 8;
 pub(super) struct DeadRun {
     pub span: Span,
     pub newest: Timestamp,
+    /// About how many.
+    pub rows: usize,
 }
 
 /// What a scan need not look at.
@@ -36,6 +38,12 @@ pub(super) struct Part {
 }
 
 impl Skip {
+    /// What a forward scan of `span` has to read.
+    pub fn to_read(&self, span: &Span) -> Vec<Span> {
+        let left = Span { start: self.begin.as_ref().unwrap_or(&span.start).clone(), end: span.end.clone() };
+        self.parts(left, Direction::Forward).map(|part| part.span).filter(|span| !span.is_empty()).collect()
+    }
+
     /// The parts of `span` between the later runs, in the order of the scan. Some may be empty.
     pub fn parts(&self, span: Span, direction: Direction) -> impl Iterator<Item = Part> {
         let (mut runs, mut next) = (self.later.iter(), Some(Part { span, after: None }));
@@ -108,7 +116,7 @@ impl<'a> RunFinder<'a> {
             Direction::Forward => Span { start: first.map_or(whole.start, |at| at.start), end: before.map_or(whole.end, |at| at.start) },
             Direction::Reverse => Span { start: before.map_or(whole.start, |at| at.end), end: first.map_or(whole.end, |at| at.end) },
         };
-        self.found.push(DeadRun { span, newest });
+        self.found.push(DeadRun { span, newest, rows });
     }
 }
 
@@ -125,7 +133,8 @@ mod tests {
     /// The live keys that a scan returns, and how many rows it has looked at.
     fn scan(live: &[u8], direction: Direction, cache: &mut DeadSpans) -> (Vec<u8>, usize) {
         let span = Span::new(vec![0], vec![KEYS]);
-        let skip = Skip { later: cache.within(&span, direction, Timestamp::MAX), ..Skip::default() };
+        let skip = cache.skips(&span, direction, Timestamp::MAX);
+        let span = Span { start: skip.begin.clone().unwrap_or(span.start), end: span.end };
         let (mut rows, mut visits, mut found) = (Vec::new(), 0, Vec::new());
         for part in skip.parts(span, direction) {
             let mut finder = RunFinder::new(&part, direction, &mut found);
@@ -139,7 +148,7 @@ mod tests {
             }
             finder.finish(None);
         }
-        found.iter().for_each(|run| cache.add(&run.span, run.newest));
+        found.into_iter().for_each(|run| cache.add(run, Timestamp::from_raw(1)));
         rows.sort_unstable();
         (rows, visits)
     }

@@ -21,15 +21,15 @@ impl Leaseholders {
     /// Reads one page. The span of `export` lies in this range.
     pub(super) async fn export(&self, state: &Arc<RangeState>, header: &Header, export: &Export) -> Result<Response, Refusal> {
         // Writers may wait for this step, so it does not run at low priority.
-        self.read_loop(state, header, &|| close_past(state, header, export).map(|()| Response::Done)).await?;
+        self.read_loop(state, header, None, &|| close_past(state, header, export).map(|()| Response::Done)).await?;
         let _stay = heavy::stay().await;
-        self.read_loop(state, header, &|| self.try_export(state, header, export).map(Response::Exported)).await
+        self.read_loop(state, header, None, &|| self.try_export(state, header, export).map(Response::Exported)).await
     }
 
     fn try_export(&self, state: &RangeState, header: &Header, export: &Export) -> Result<ExportPage, Blocked> {
         let engine = self.engine.get().ok_or_else(|| state.not_serving())?;
         // Before the buffer is read: it then names every version that the snapshot has.
-        let snapshot = engine.0.snapshot();
+        let snapshot = engine.engine.snapshot();
         let written = {
             let inner = &mut *state.lock();
             state.admit_span(inner, &export.span)?;

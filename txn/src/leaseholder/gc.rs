@@ -1,9 +1,7 @@
 //! Garbage collection: versions that no read may ask for any more, and transaction records that nobody needs.
 //!
-//! A background task on each node walks the ranges that the node leads, one page at a time. It removes what lies below the horizon: the TTL before now,
-//! never above a protected timestamp (`protect`). Reads are refused there, so removal needs no latches.
-//!
-//! A walk notes the horizon at which the range will have garbage again, and a write lowers that to its own timestamp. Until then the range is skipped.
+//! A background task on each node goes through the ranges that the node leads, one page at a time. It removes what lies below the horizon: the TTL before
+//! now, never above a protected timestamp (`protect`). Reads are refused there, so removal needs no latches. `gc_plan` says which keys it visits.
 //!
 //! Records:
 //!
@@ -22,6 +20,7 @@ use meridian_storage::mvcc::{self, AttemptId, CollectLimits};
 use meridian_storage::{Batch, Key, Span};
 use tokio::time::Instant;
 
+use super::gc_plan::{GcPlanner, Visit};
 use super::range::{Blocked, RangeState};
 use super::{Leaseholders, refusal, span_of};
 use crate::attempt;
@@ -39,6 +38,8 @@ const PAGE_PAUSE: Duration = Duration::from_millis(20);
 impl Leaseholders {
     /// Collects for ever. `period`: how often each range is walked.
     pub(crate) async fn collect_garbage(self: Arc<Self>, period: Duration, protection: Arc<Protection>, kv: Arc<dyn SystemKv>) {
+        let changed = self.engine.get().and_then(|paced| paced.engine.changed_keys());
+        let mut planner = GcPlanner::new(changed, period, self.clock.now().latest);
         loop {
             tokio::time::sleep(period).await;
             let ranges = self.all();
@@ -53,8 +54,9 @@ impl Leaseholders {
                 }
             };
             let stay = heavy::stay().await;
+            planner.begin_round(horizon);
             for state in ranges {
-                if let Err(error) = self.collect_range(&state, horizon).await {
+                if let Err(error) = self.collect_range(&state, &mut planner, horizon).await {
                     tracing::debug!(range = %state.id, ?error, "garbage collection goes on later");
                 }
             }
@@ -65,45 +67,34 @@ impl Leaseholders {
         }
     }
 
-    async fn collect_range(&self, state: &Arc<RangeState>, horizon: Timestamp) -> Result<(), Refusal> {
-        let is_due = {
-            let mut inner = state.lock();
-            let is_due = inner.garbage_due <= horizon;
-            // A write that is not applied yet is unknown to the walk, so the range stays due.
-            if is_due && inner.latches.is_empty() {
-                inner.garbage_due = Timestamp::MAX;
-            }
-            is_due
-        };
-        if is_due {
-            let due = self.collect_versions(state, horizon).await;
-            let mut inner = state.lock();
-            inner.garbage_due = inner.garbage_due.min(due.clone().unwrap_or(Timestamp::ZERO));
-            due?;
+    async fn collect_range(&self, state: &Arc<RangeState>, planner: &mut GcPlanner<'_>, horizon: Timestamp) -> Result<(), Refusal> {
+        let visit = planner.plan(state);
+        if let Some(span) = self.collect_versions(state, &visit, horizon).await? {
+            planner.finish(state, &visit, span);
         }
         self.sweep_records(state).await
     }
 
-    /// Returns the horizon at which there will be more to collect.
-    async fn collect_versions(&self, state: &Arc<RangeState>, horizon: Timestamp) -> Result<Timestamp, Refusal> {
-        let (mut span, mut due) = (span_of(state), Timestamp::MAX);
-        state.note_collected(horizon);
-        while !span.is_empty() {
-            let Ok(lease) = state.lease_at(Timestamp::ZERO) else { return Ok(Timestamp::ZERO) };
+    /// Returns the span that is done. `None`: the lease has ended.
+    async fn collect_versions(&self, state: &Arc<RangeState>, visit: &Visit<'_>, horizon: Timestamp) -> Result<Option<Span>, Refusal> {
+        let (mut start, limits) = (span_of(state).start, CollectLimits::default());
+        loop {
+            let Ok(lease) = state.lease_at(Timestamp::ZERO) else { return Ok(None) };
             // A split may have taken some of it away, and the lease was looked at first.
-            let Some(still) = span.intersect(&span_of(state)) else { break };
-            span = still;
-            let mut batch = Batch::new();
-            let (collected, of_page) = mvcc::collect_until_due(self.reader(), &span, horizon, CollectLimits::default(), &mut batch)?;
-            due = due.min(of_page);
+            let (span, mut batch) = (Span { start, end: span_of(state).end }, Batch::new());
+            let collected = match visit {
+                Visit::Keys(keys) => mvcc::collect_keys(self.reader(), &span, keys, horizon, limits, &mut batch)?,
+                Visit::All(Some(changed)) => mvcc::collect_and_note(self.reader(), &span, changed, horizon, limits, &mut batch)?,
+                Visit::All(None) => mvcc::collect(self.reader(), &span, horizon, limits, &mut batch)?,
+            };
             if !batch.is_empty() {
+                state.note_collected(horizon);
                 self.propose_plain(state, lease, batch).await?;
             }
-            let Some(resume) = collected.resume else { break };
-            span = Span { start: resume, end: span.end };
+            let Some(resume) = collected.resume else { return Ok(Some(span_of(state))) };
+            start = resume;
             tokio::time::sleep(PAGE_PAUSE).await;
         }
-        Ok(due)
     }
 
     /// Removes a span as a whole. The caller vouches that nobody reads it at or above the horizon, and nothing was ever written above it.

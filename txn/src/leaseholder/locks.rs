@@ -326,6 +326,11 @@ impl LockTable {
         true
     }
 
+    /// Whether `attempt` has a lock on `key`.
+    pub fn is_held_by(&self, key: &[u8], attempt: AttemptId) -> bool {
+        self.entries.get(key).is_some_and(|entry| entry.held(attempt).is_some())
+    }
+
     /// Whether somebody else holds `key` against a write of `attempt`. (What lands needs no place in the queue: it holds a latch.)
     pub fn blocker(&self, key: &[u8], attempt: AttemptId) -> Option<AttemptId> {
         if self.entries.is_empty() {

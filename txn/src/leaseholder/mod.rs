@@ -13,6 +13,7 @@
 //!   scan         scans, plain and locking
 //!   stretch      the rows of one scan
 //!   paced        the engine, for readers who must not take long
+//!   misses       what an evaluation did not find in memory; `disk_wait` has `read_pool` load it
 //!   write        one-phase commit, intents, resolution (C4, C8)
 //!   spill        writes and locks of a running transaction as intents; `spilled_reads` reads them back (W1–W4)
 //!   early_intents  how others read and lock beside those intents (W3, W5)
@@ -24,13 +25,13 @@
 //!   contention   waiting, and whom one does not wait for
 //!   touched      which keys a request is about
 //!   inventory    who holds and who waits, for people to see; locks of the dead go
-//!   gc           old versions and old records go
+//!   gc           old versions and old records go; `gc_plan` says where to look
 //!   ahead        ranges that every replica can read now (A1–A3)
 //!   merge        a range gets the keys of its neighbour
 //! ```
 //! Evaluation is synchronous and awaits nothing: it answers, or names what is in the way. [`Leaseholders::execute`] is the thin shell around it. It waits
 //! for what is in the way, evaluates again, proposes, waits with the latches held until the command is applied, and answers. An evaluation that turns out
-//! long is given up, and done again on a thread of its own (`paced`).
+//! long is given up, and done again on a thread of its own (`paced`). One that would wait for a slow disk is done again once its blocks are loaded.
 
 mod ahead;
 mod cache;
@@ -40,11 +41,13 @@ mod column_scan;
 mod contention;
 mod counters;
 mod dead_runs;
+mod disk_wait;
 mod early_intents;
 mod eviction;
 mod export;
 mod fill;
 mod gc;
+mod gc_plan;
 mod ingest;
 mod intent_free;
 mod inventory;
@@ -52,9 +55,11 @@ mod latches;
 mod lock_checks;
 mod locks;
 mod merge;
+mod misses;
 mod paced;
 mod range;
 mod read;
+mod read_pool;
 mod recent;
 mod records;
 mod scan;
@@ -91,9 +96,10 @@ use tokio::time::Instant;
 
 use crate::api::{KvError, LOCK_CHECKS, Program, ProgramEvaluator};
 use crate::config::Config;
-use crate::request::{Header, RangeScan, Refusal, Request, Response, ScanReply, storage_error};
+use crate::request::{Header, PointGet, PointReply, RangeScan, Refusal, Request, Response, ScanReply, storage_error};
 use cache::{Cache, Memory};
 use counters::{Carried, Counters};
+use disk_wait::Loads;
 use latches::LatchSpec;
 use locks::{Epochs, LockTable};
 use paced::Paced;
@@ -101,6 +107,7 @@ use range::{After, Blocked, OnItsWay};
 use tscache::TimestampCache;
 use write::{Evaluated, Outcome};
 
+pub use cache::budget::RowCacheUsage;
 pub(crate) use cluster::Cluster;
 pub(crate) use locks::conflicts;
 pub(crate) use range::RangeState;
@@ -242,7 +249,7 @@ impl Leaseholders {
         }
         let _ = self.block_rows.set(config.column_block_rows);
         let _ = self.many_writes.set(config.many_writes);
-        let _ = self.engine.set(Paced(host.engine().clone()));
+        let _ = self.engine.set(Paced::new(host.engine().clone()));
         let _ = self.host.set(host);
         let _ = self.router.set(router);
     }
@@ -288,6 +295,17 @@ impl Leaseholders {
     /// Memory that the row caches take.
     pub(crate) fn row_cache_bytes(&self) -> usize {
         self.memory.rows.usage().0
+    }
+
+    /// The use of the row caches' budget.
+    pub(crate) fn row_cache_usage(&self) -> RowCacheUsage {
+        let Memory { rows, columns, .. } = &self.memory;
+        let lent = columns.usage().0.saturating_sub(columns.share());
+        RowCacheUsage { bytes: rows.usage().0 + lent, capacity: rows.share(), hits: rows.hits() }
+    }
+
+    pub(crate) fn resize_row_cache(&self, bytes: usize) {
+        self.memory.rows.set(bytes);
     }
 
     /// Memory that rows in columns take.
@@ -344,37 +362,13 @@ impl Leaseholders {
         {
             state.replica.asked_for(touched);
         }
-        let mut stay = Stay::default();
         match request {
-            Request::Get { gets } => {
-                let mut replies = Vec::with_capacity(gets.len());
-                while replies.len() < gets.len() {
-                    let (since, at) = (Instant::now(), replies.len());
-                    loop {
-                        let removals = self.removals();
-                        let tried = match gets[at].lock {
-                            None => self.try_gets(state, header, gets, &mut replies),
-                            Some(_) => self.try_lock_gets(state, header, gets, &mut replies),
-                        };
-                        self.nothing_removed(state, removals)?;
-                        match tried {
-                            Err(Blocked::Refused(_)) if heavy::was_put_off() => stay.begin().await,
-                            Ok(()) => break,
-                            // Some of them are there: the next one has its own time to wait.
-                            Err(blocked) if replies.len() > at => {
-                                self.wait(state, header, blocked, Instant::now()).await?;
-                                break;
-                            }
-                            Err(blocked) => self.wait(state, header, blocked, since).await?,
-                        }
-                    }
-                }
-                Ok(Response::Points(replies))
-            }
+            Request::Get { gets } => self.get(state, header, gets).await.map(Response::Points),
             Request::Scan(scan) => self.scan(state, header, scan).await.map(Response::Page),
             Request::Scans { scans } => {
                 let (mut replies, mut bytes) = (Vec::with_capacity(scans.len()), 0);
                 for scan in scans {
+                    self.load_scans(state, scans, replies.len()).await;
                     let reply = self.scan(state, header, scan).await?;
                     bytes += reply.rows.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
                     replies.push(reply);
@@ -385,14 +379,16 @@ impl Leaseholders {
                 Ok(Response::Pages(replies))
             }
             Request::Validate { reads, at } => {
-                self.read_loop(state, header, &|| self.try_validate(state, header, reads, *at).map(Response::Valid)).await
+                let validate = || self.try_validate(state, header, reads, *at).map(Response::Valid);
+                self.read_loop(state, header, Some(request), &validate).await
             }
             Request::GetSpilled { anchor, view, keys } => {
-                self.read_loop(state, header, &|| self.try_get_spilled(state, header, anchor, *view, keys).map(Response::Spilled)).await
+                self.read_loop(state, header, None, &|| self.try_get_spilled(state, header, anchor, *view, keys).map(Response::Spilled))
+                    .await
             }
             Request::ScanSpilled { anchor, view, span, direction, limit } => {
                 let read = || self.try_scan_spilled(state, header, anchor, *view, (span, *direction), *limit).map(Response::Spilled);
-                self.read_loop(state, header, &read).await
+                self.read_loop(state, header, None, &read).await
             }
             Request::Release { key } => {
                 state.admit(&state.lock(), key).map_err(refusal)?;
@@ -430,18 +426,48 @@ impl Leaseholders {
         }
     }
 
-    /// Evaluates a read until nothing is in its way.
+    async fn get(&self, state: &Arc<RangeState>, header: &Header, gets: &[PointGet]) -> Result<Vec<PointReply>, Refusal> {
+        let (mut replies, mut stay) = (Vec::with_capacity(gets.len()), Stay::default());
+        while replies.len() < gets.len() {
+            let (since, at, mut loads) = (Instant::now(), replies.len(), Loads::default());
+            loop {
+                let removals = self.removals();
+                let tried = self.evaluate(&mut loads, || match gets[at].lock {
+                    None => self.try_gets(state, header, gets, &mut replies),
+                    Some(_) => self.try_lock_gets(state, header, gets, &mut replies),
+                });
+                self.nothing_removed(state, removals)?;
+                match tried.map_err(|blocked| self.probe_gets(state, header, &gets[replies.len()..], blocked)) {
+                    Err(Blocked::Refused(_)) if heavy::was_put_off() => stay.begin().await,
+                    Ok(()) => break,
+                    // Some of them are there: the next one has its own time to wait.
+                    Err(blocked) if replies.len() > at => {
+                        self.wait(state, header, blocked, Instant::now()).await?;
+                        break;
+                    }
+                    Err(blocked) => self.wait(state, header, blocked, since).await?,
+                }
+            }
+        }
+        Ok(replies)
+    }
+
+    /// Evaluates a read until nothing is in its way. With `request`, its other keys are probed after a miss.
     async fn read_loop(
         &self,
         state: &Arc<RangeState>,
         header: &Header,
+        request: Option<&Request>,
         read: &(dyn Fn() -> Result<Response, Blocked> + Sync),
     ) -> Result<Response, Refusal> {
-        let (since, mut stay) = (Instant::now(), Stay::default());
+        let (since, mut stay, mut loads) = (Instant::now(), Stay::default(), Loads::default());
         loop {
             let removals = self.removals();
-            let tried = read();
+            let mut tried = self.evaluate(&mut loads, read);
             self.nothing_removed(state, removals)?;
+            if let Some(request) = request {
+                tried = tried.map_err(|blocked| self.probe(Some(state), header, request, blocked));
+            }
             match tried {
                 Err(Blocked::Refused(_)) if heavy::was_put_off() => stay.begin().await,
                 Ok(response) => return Ok(response),
@@ -453,7 +479,7 @@ impl Leaseholders {
     /// Waits while the engine's flushes or compactions lag, so that a bulk write does not make it stall all writers.
     async fn wait_for_disk(&self) {
         for _ in 0..BACKLOG_PAUSES_MAX {
-            if !self.engine.get().is_some_and(|engine| engine.0.is_backlogged()) {
+            if !self.engine.get().is_some_and(|paced| paced.engine.is_backlogged()) {
                 return;
             }
             tokio::time::sleep(BACKLOG_PAUSE).await;
@@ -461,13 +487,13 @@ impl Leaseholders {
     }
 
     async fn scan(&self, state: &Arc<RangeState>, header: &Header, scan: &RangeScan) -> Result<ScanReply, Refusal> {
-        let (since, mut stay, mut awaited) = (Instant::now(), Stay::default(), Vec::new());
+        let (since, mut stay, mut awaited, mut loads) = (Instant::now(), Stay::default(), Vec::new(), Loads::default());
         loop {
             let removals = self.removals();
-            let tried = match scan.lock {
+            let tried = self.evaluate(&mut loads, || match scan.lock {
                 None => self.try_scan(state, header, scan),
                 Some(lock) => self.try_lock_scan(state, header, scan, lock),
-            };
+            });
             self.nothing_removed(state, removals)?;
             match tried {
                 Err(Blocked::Refused(_)) if heavy::was_put_off() => stay.begin().await,
@@ -518,7 +544,7 @@ impl Leaseholders {
 
     /// Requests that end in a proposal.
     async fn change(&self, state: &Arc<RangeState>, header: &Header, request: &Request) -> Result<Response, Refusal> {
-        let (since, mut stay) = (Instant::now(), Stay::default());
+        let (since, mut stay, mut loads) = (Instant::now(), Stay::default(), Loads::default());
         let writes = match request {
             Request::OnePhase { writes, .. } | Request::BoundedOnePhase { writes, .. } => writes.len(),
             Request::Intents { writes, .. } | Request::Spill { writes, .. } => writes.len(),
@@ -539,9 +565,9 @@ impl Leaseholders {
         }
         loop {
             let removals = self.removals();
-            let tried = stop::ignored(|| self.try_change(state, header, request));
+            let tried = self.evaluate(&mut loads, || stop::ignored(|| self.try_change(state, header, request)));
             self.nothing_removed(state, removals)?;
-            match tried {
+            match tried.map_err(|blocked| self.probe(Some(state), header, request, blocked)) {
                 Err(Blocked::Refused(_)) if heavy::was_put_off() => stay.begin().await,
                 Ok(Outcome::Answer(response)) => return Ok(response),
                 Ok(Outcome::Propose(evaluated)) => return self.propose(state, *evaluated).await,

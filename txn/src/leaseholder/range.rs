@@ -28,9 +28,11 @@ use super::ahead::Readers;
 use super::cache::Cache;
 use super::change_buffer::ChangeBuffer;
 use super::counters::{Counters, Says};
+use super::gc_plan::GcProgress;
 use super::intent_free::IntentFreeSpan;
 use super::latches::{LatchId, LatchSpec, Latches};
 use super::locks::{LockTable, Queued};
+use super::misses::Miss;
 use super::recent::RecentWrites;
 use super::span_claims::{Writers, writers_in};
 use super::tscache::TimestampCache;
@@ -52,6 +54,8 @@ pub enum Blocked {
     Undecided { key: Key, intent: Box<Intent>, at: Timestamp },
     /// An early intent that holds the row against a lock (W3). `limit`: how long the request may wait.
     Locked { key: Key, intent: Box<Intent>, limit: Option<std::time::Duration> },
+    /// Blocks have to be read from a slow disk.
+    Disk(Vec<Miss>),
     /// The lease does not reach that far yet (L1): it will in a moment, if it is ours at all.
     Lease,
     /// Not here, or not at all.
@@ -97,8 +101,8 @@ pub struct Inner {
     pub recent: RecentWrites,
     /// The versions that the next poll for changes will ask for.
     pub changes: ChangeBuffer,
-    /// Garbage collection finds nothing here until its horizon reaches this.
-    pub garbage_due: Timestamp,
+    /// How far garbage collection has come.
+    pub gc_progress: GcProgress,
     /// Counters whose numbers are given out from memory.
     pub counters: Counters,
     /// Nothing will be written at or below this any more.
@@ -153,7 +157,7 @@ impl RangeState {
                 settled: IntentFreeSpan::default(),
                 recent: RecentWrites::default(),
                 changes: ChangeBuffer::default(),
-                garbage_due: Timestamp::ZERO,
+                gc_progress: GcProgress::default(),
                 counters: Counters::default(),
                 // A1.
                 closed: if controls::off(Control::ClosedStays) { Timestamp::ZERO } else { replica.closed_timestamp() },
@@ -441,7 +445,6 @@ impl Inner {
     pub fn note_written(&mut self, written: &[Written<'_>], batch: &Batch) {
         self.recent.note(written);
         self.changes.note(batch);
-        self.garbage_due = written.iter().map(|piece| piece.ts).fold(self.garbage_due, Timestamp::min);
     }
 
     fn pass_latches(&mut self, span: &Span, heir: &Arc<RangeState>) {

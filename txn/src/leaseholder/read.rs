@@ -10,14 +10,17 @@ use meridian_replication::api::RangeReplica;
 use meridian_storage::mvcc::{self, AttemptId, Direction};
 use meridian_storage::{Key, Reader, Span};
 use smallvec::SmallVec;
+use std::cell::Cell;
 use std::sync::Arc;
 use tokio::time::Instant;
 
 use super::cache::rows::Ticket;
 use super::cache::{Known, gaps, runs};
 use super::dead_runs::Skip;
+use super::disk_wait::Loads;
 use super::lock_checks::{check_read, least_hint};
 use super::locks::Acquired;
+use super::misses::{self, OnMiss};
 use super::range::{Blocked, Inner, RangeState};
 use super::scan::scan_reply;
 use super::span_claims::writers_in;
@@ -60,8 +63,24 @@ impl Leaseholders {
                 looks.push((key, inner.cache.look(key, at)));
             }
         }
-        let (few, mut has_intents) = (looks.len() <= NEIGHBOUR_POINTS.get(), false);
-        let reader = self.reader();
+        let read = self.read_points(state, header, &mut looks, replies);
+        if misses::any() {
+            let rows = &mut state.lock().cache.rows;
+            looks.iter().filter(|(_, known)| matches!(known, Known::Ask(None))).for_each(|(key, _)| rows.forget_miss(key));
+        }
+        read.and(blocked)
+    }
+
+    /// Answers the reads of [`Self::try_gets`], up to the first whose intent is in the way.
+    fn read_points(
+        &self,
+        state: &RangeState,
+        header: &Header,
+        looks: &mut SmallVec<[(&Key, Known); 1]>,
+        replies: &mut Vec<PointReply>,
+    ) -> Result<(), Blocked> {
+        let (few, mut has_intents, mut blocked) = (looks.len() <= NEIGHBOUR_POINTS.get(), false, Ok(()));
+        let (reader, at) = (self.reader(), header.read_ts);
         // Intents before versions (see `range`).
         for n in 0..looks.len() {
             let (key, known) = &mut looks[n];
@@ -95,7 +114,7 @@ impl Leaseholders {
         }
         let asked = looks.iter().filter(|(_, known)| matches!(known, Known::Ask(None))).map(|(key, _)| &key[..]);
         let mut found = mvcc::get_many(reader, asked, at)?.into_iter();
-        for (key, known) in looks {
+        for (key, known) in looks.drain(..) {
             replies.push(match known {
                 Known::Version(version) => reply(Some(version), Timestamp::ZERO),
                 Known::Ask(None) => reply(found.next().flatten(), Timestamp::ZERO),
@@ -123,6 +142,10 @@ impl Leaseholders {
 
     /// One point read, plain or locking: the answer, or what is in the way.
     pub(crate) fn try_point(&self, state: &Arc<RangeState>, header: &Header, get: &PointGet) -> Result<PointReply, Blocked> {
+        self.evaluate(&mut Loads::default(), || self.read_point(state, header, get))
+    }
+
+    fn read_point(&self, state: &Arc<RangeState>, header: &Header, get: &PointGet) -> Result<PointReply, Blocked> {
         let removals = self.removals();
         let reply = match get.lock {
             Some(lock) => self.try_lock_get(state, header, get, lock)?,
@@ -144,14 +167,14 @@ impl Leaseholders {
         get: &PointGet,
         mut blocked: Blocked,
     ) -> Result<Option<PointReply>, KvError> {
-        let since = Instant::now();
+        let (since, mut loads) = (Instant::now(), Loads::default());
         loop {
             match self.wait(state, header, blocked, since).await {
                 Ok(()) => {}
                 Err(Refusal::Kv(error)) => return Err(error),
                 Err(_) => return Ok(None),
             }
-            match self.try_point(state, header, get) {
+            match self.evaluate(&mut loads, || self.read_point(state, header, get)) {
                 Ok(reply) => return Ok(Some(reply)),
                 Err(still) => blocked = still,
             }
@@ -166,7 +189,7 @@ impl Leaseholders {
             inner.cache.runs.begin(key, &inner.span.end, &inner.latches)?
         };
         // A damaged neighbour is reported to the request that asks for it, and not to this one.
-        let loaded = runs::read(self.reader(), &span).ok();
+        let loaded = misses::optional(|| runs::read(self.reader(), &span)).ok();
         let newest = loaded.as_ref().and_then(|loaded| loaded.newest(key));
         state.lock().cache.runs.finish(load, loaded);
         newest
@@ -180,7 +203,7 @@ impl Leaseholders {
         };
         let Some((load, span)) = begun else { return };
         // Damage there is reported to a request that reads it.
-        let end = gaps::read_end(self.reader(), &span).ok();
+        let end = misses::optional(|| gaps::read_end(self.reader(), &span)).ok();
         state.lock().cache.gaps.finish(load, key, end);
     }
 
@@ -261,7 +284,13 @@ impl Leaseholders {
     ) -> Result<(), Blocked> {
         let (gets, attempt) = (&gets[replies.len()..], header.attempt);
         if gets.len() > NEIGHBOUR_POINTS.get() {
-            let looks = self.lock_free_points(state, header, gets)?;
+            let taken = Cell::new(0);
+            // The next evaluation takes these locks together again, which it can only if they are free.
+            let _release = OnMiss(|| {
+                let locks = &mut state.lock().locks;
+                gets[..taken.get()].iter().rev().for_each(|get| locks.release_one(&get.key, attempt, None));
+            });
+            let looks = self.lock_free_points(state, header, gets, &taken)?;
             if !looks.is_empty() {
                 return self.read_locked_points(state, attempt, looks, replies);
             }
@@ -275,12 +304,13 @@ impl Leaseholders {
         }
     }
 
-    /// Takes locks that are free, up to the first that is not, or whose row has a foreign intent.
+    /// Takes locks that are free, up to the first that is not, or whose row has a foreign intent. `taken` learns how many.
     fn lock_free_points<'g>(
         &self,
         state: &Arc<RangeState>,
         header: &Header,
         gets: &'g [PointGet],
+        taken: &Cell<usize>,
     ) -> Result<Vec<LockedPoint<'g>>, Blocked> {
         state.lease_at(header.read_ts)?;
         let attempt = header.attempt;
@@ -309,6 +339,7 @@ impl Leaseholders {
                 looks.push(LockedPoint { key, floor, known, settled: true });
             }
         }
+        taken.set(looks.len());
         // Intents before versions (see `range`).
         for n in 0..looks.len() {
             let look = &mut looks[n];
@@ -495,16 +526,18 @@ impl Leaseholders {
         if !settled && let Some((key, intent)) = self.first_intent(reader, &read.span, Direction::Forward, header.attempt, at)? {
             return Err(Blocked::Intent { key, intent: Box::new(intent), push_to: Some(at) });
         }
-        let begin = {
+        let (changeable, skip) = {
             let inner = state.lock();
             // After the look at the intents: what becomes of them is noted before they are gone.
             if inner.recent.is_unchanged(&read.span, read.valid_at) {
                 return Ok(Timestamp::ZERO);
             }
             // What died before the read, and stayed dead, has not changed since.
-            inner.cache.dead.skip(&read.span, read.valid_at).map_or_else(|| read.span.start.clone(), |(begin, _)| begin)
+            let dead = &inner.cache.dead;
+            (dead.skips(&read.span, Direction::Forward, read.valid_at).to_read(&read.span), dead.skips(&read.span, read.direction, at))
         };
-        if mvcc::newest_above(reader, &Span { start: begin, end: read.span.end.clone() }, read.valid_at)?.is_none() {
+        let mut newer = changeable.iter().map(|part| mvcc::newest_above(reader, part, read.valid_at));
+        if newer.find_map(Result::transpose).transpose()?.is_none() {
             return Ok(Timestamp::ZERO);
         }
         let scan = RangeScan {
@@ -522,22 +555,15 @@ impl Leaseholders {
         let unknown = read.digest == digest::UNTOUCHED;
         if !unknown {
             let program = self.program(read.program.as_ref())?;
-            match run(&Source::Engine(reader), &scan, &Skip::default(), at, Portion::ALL, program, &mut |_, _| Verdict::Take) {
-                Ok(stretch) if stretch.digest == read.digest => return Ok(stretch.newest),
+            match run(&Source::Engine(reader), &scan, &skip, at, Portion::ALL, program, &mut |_, _| Verdict::Take) {
+                Ok(stretch) if stretch.digest == read.digest => return Ok(stretch.newest.max(skip.newest)),
                 // The program did not fail on the rows that were read.
                 Ok(_) | Err(KvError::Program(_)) => {}
                 Err(error) => return Err(error.into()),
             }
         }
         // For the message: a row that is new. One that went has left none.
-        let mut found: Option<(Key, AttemptId)> = None;
-        mvcc::scan(reader, &read.span, at, Direction::Forward, &mut |key, version| {
-            if version.ts > read.valid_at {
-                found = Some((Key::copy_from_slice(key), version.writer));
-            }
-            found.is_none()
-        })?;
-        Err(match found {
+        Err(match first_newer(reader, &changeable, read.valid_at, at)? {
             Some((key, writer)) => changed(&key, &read.columns, Some(writer)),
             // What is newer came after the moment that is asked about.
             None if unknown => return Ok(Timestamp::ZERO),
@@ -549,6 +575,21 @@ impl Leaseholders {
         let Some(program) = program else { return Ok(None) };
         self.start_program(program).map(Some)
     }
+}
+
+/// The first key of `spans` whose version at `at` lies above `since`, and its writer.
+fn first_newer(reader: &dyn Reader, spans: &[Span], since: Timestamp, at: Timestamp) -> Result<Option<(Key, AttemptId)>, Blocked> {
+    let mut found = None;
+    for span in spans {
+        mvcc::scan(reader, span, at, Direction::Forward, &mut |key, version| {
+            found = (version.ts > since).then(|| (Key::copy_from_slice(key), version.writer));
+            found.is_none()
+        })?;
+        if found.is_some() {
+            break;
+        }
+    }
+    Ok(found)
 }
 
 /// A row whose lock has just been taken.

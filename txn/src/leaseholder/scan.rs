@@ -2,15 +2,18 @@
 
 use meridian_clock::Timestamp;
 use meridian_storage::mvcc::{self, AttemptId, Direction, Intent, IntentHead};
-use meridian_storage::{Key, Reader, Span};
+use meridian_storage::{Key, Reader, Span, StorageError};
+use std::cell::RefCell;
 use std::sync::Arc;
 
 use super::Leaseholders;
 use super::cache::columns::{self, Piece};
 use super::cache::runs::Kept;
 use super::dead_runs::{DeadRun, Skip};
+use super::disk_wait::Loads;
 use super::latches::LatchSpec;
 use super::lock_checks::least_hint;
+use super::misses::{self, Mode, OnMiss};
 use super::range::{Blocked, Inner, RangeState};
 use super::read::take_lock;
 use super::span_claims::writers_in;
@@ -39,8 +42,13 @@ fn wants_few_rows(scan: &RangeScan) -> bool {
 }
 
 impl Leaseholders {
+    /// A plain scan, if it needs to wait for nothing.
+    pub(crate) fn scan_without_waiting(&self, state: &Arc<RangeState>, header: &Header, scan: &RangeScan) -> Option<ScanReply> {
+        self.evaluate(&mut Loads::default(), || self.try_scan(state, header, scan)).ok()
+    }
+
     /// A plain scan of one range's part.
-    pub(crate) fn try_scan(&self, state: &Arc<RangeState>, header: &Header, scan: &RangeScan) -> Result<ScanReply, Blocked> {
+    pub(super) fn try_scan(&self, state: &Arc<RangeState>, header: &Header, scan: &RangeScan) -> Result<ScanReply, Blocked> {
         state.lease_at(header.read_ts)?;
         let at = header.read_ts;
         // A scan with a row limit mostly stops early: it latches, reads, and closes the past of what it covered only. Without a limit the whole
@@ -63,7 +71,7 @@ impl Leaseholders {
                 inner.tscache.raise_span(&scan.span, at, header.attempt);
                 None
             };
-            let skip = skip(&inner, scan, at);
+            let skip = inner.cache.dead.skips(&scan.span, scan.direction, at);
             let in_columns = !bounded && scan.program.is_some() && scan.direction == Direction::Forward;
             let pieces = in_columns.then(|| inner.cache.columns.plan(&from(scan, skip.begin.as_ref()), at));
             let settled = if inner.settled.is_free(&scan.span) { None } else { Some(inner.settled.since()) };
@@ -95,7 +103,8 @@ impl Leaseholders {
             let found = match settled {
                 None => None,
                 Some(since) => {
-                    let (found, any) = look_for_intents(reader, &scan.span, scan.direction, matters)?;
+                    let looked = look_for_intents(reader, &scan.span, scan.direction, matters);
+                    let (found, any) = looked.inspect_err(|_| release_claims(state, pieces.as_deref()))?;
                     if !any {
                         state.lock().settled.note(since, &scan.span);
                     }
@@ -110,7 +119,7 @@ impl Leaseholders {
         stretch.newest = stretch.newest.max(skip.newest);
         let covered = covered(&scan.span, scan.direction, stretch.resume.as_ref());
         if latch.is_some() {
-            self.note_dead(state, at, &stretch)?;
+            self.note_dead(state, header, scan.direction, at, &stretch)?;
             let mut inner = state.lock();
             state.admit_span(&inner, &scan.span)?;
             inner.tscache.raise_span(&covered, at, header.attempt);
@@ -154,8 +163,7 @@ impl Leaseholders {
         (key, intent): (Key, Intent),
     ) -> Result<Stretch, Blocked> {
         if intent.head().is_early() {
-            let claims = pieces.into_iter().flatten().filter_map(|piece| piece.claim());
-            claims.for_each(|number| state.lock().cache.columns.keep_new(number, Vec::new()));
+            release_claims(state, pieces.as_deref());
             return self.scan_intents(header, scan, skip.begin.as_ref());
         }
         let (direction, at) = (scan.direction, header.read_ts);
@@ -223,7 +231,7 @@ impl Leaseholders {
                 inner.recent.watch();
             }
             let settled = if inner.settled.is_free(&scan.span) { None } else { Some(inner.settled.since()) };
-            (latch, skip(&inner, scan, at), settled)
+            (latch, inner.cache.dead.skips(&scan.span, scan.direction, at), settled)
         };
         let (reader, attempt) = (self.reader(), header.attempt);
         let skips = lock.wait == LockWait::SkipLocked;
@@ -254,14 +262,14 @@ impl Leaseholders {
         let program = self.program(scan.program.as_ref())?;
         let mut locked = Vec::new();
         let mut stopped: Option<Blocked> = None;
+        // The next evaluation may come to other rows, and others would skip these in vain.
+        let newly_locked = RefCell::new(Vec::<Key>::new());
+        let _release = OnMiss(|| newly_locked.take().iter().for_each(|key| state.lock().locks.release_one(key, attempt, None)));
         let mut stretch = run(&Source::Engine(reader), scan, &skip, at, Portion::latched(), program, &mut |key, version| {
             let key = Key::copy_from_slice(key);
             // SKIP LOCKED must know at once which rows are locked. Otherwise the rows are locked together once they have been read.
             if skips {
-                if mvcc::intent(reader, &key).is_ok_and(|i| i.is_some_and(|i| self.blocks_lock(i.head(), header, lock.strength))) {
-                    return Verdict::Skip;
-                }
-                let taken = take_lock(&mut state.lock(), &key, attempt, lock);
+                let taken = self.lock_unless_held(state, header, &key, lock, &newly_locked);
                 match taken {
                     Ok(true) => {}
                     Ok(false) => return Verdict::Skip,
@@ -308,7 +316,7 @@ impl Leaseholders {
             None => {}
         }
         stretch.resume = after(asked, scan.direction, &covered);
-        self.note_dead(state, at, &stretch)?;
+        self.note_dead(state, header, scan.direction, at, &stretch)?;
         state.lease_at(valid_at)?;
         let hint = {
             let mut inner = state.lock();
@@ -317,6 +325,25 @@ impl Leaseholders {
             if locked.is_empty() { Timestamp::ZERO } else { hint.max(least_hint(&inner)) }
         };
         Ok(scan_reply(stretch, valid_at, locked, hint))
+    }
+
+    /// Locks a row for SKIP LOCKED. `false`: another transaction holds it. While the evaluation can miss, `newly_locked` learns of new locks.
+    fn lock_unless_held(
+        &self,
+        state: &RangeState,
+        header: &Header,
+        key: &Key,
+        lock: Locking,
+        newly_locked: &RefCell<Vec<Key>>,
+    ) -> Result<bool, Blocked> {
+        if mvcc::intent(self.reader(), key)?.is_some_and(|intent| self.blocks_lock(intent.head(), header, lock.strength)) {
+            return Ok(false);
+        }
+        let inner = &mut *state.lock();
+        let is_new = misses::mode() != Mode::Blocking && !inner.locks.is_held_by(key, header.attempt);
+        let is_taken = take_lock(inner, key, header.attempt, lock)?;
+        newly_locked.borrow_mut().extend((is_new && is_taken).then(|| key.clone()));
+        Ok(is_taken)
     }
 
     /// Releases the keys that a scan has waited for and whose rows are gone. The scan does not report them, and the writer of a moved row may need them again.
@@ -362,12 +389,10 @@ impl Leaseholders {
     }
 
     /// Notes the runs of deleted rows that a scan has found. It still holds its read latch.
-    fn note_dead(&self, state: &RangeState, at: Timestamp, found: &Stretch) -> Result<(), Blocked> {
-        for DeadRun { span, newest } in &found.dead {
-            // What is newer than the snapshot of the scan may be alive.
-            if !self.has_intents(self.reader(), span)? && (at == Timestamp::MAX || mvcc::newest_above(self.reader(), span, at)?.is_none()) {
-                state.lock().cache.dead.add(span, *newest);
-            }
+    fn note_dead(&self, state: &RangeState, header: &Header, direction: Direction, at: Timestamp, found: &Stretch) -> Result<(), Blocked> {
+        for run in &found.dead {
+            let span = still_dead(self.reader(), &run.span, direction, at)?;
+            state.lock().cache.dead.add(DeadRun { span, ..*run }, header.read_ts);
         }
         Ok(())
     }
@@ -402,6 +427,19 @@ impl Leaseholders {
     }
 }
 
+/// The part of `span`, in which no row was alive at `at`, before its first intent or newer version.
+fn still_dead(reader: &dyn Reader, span: &Span, direction: Direction, at: Timestamp) -> Result<Span, StorageError> {
+    let intent = mvcc::find_intent(reader, span, direction, &mut |_| true)?;
+    let (span, mut newer) = (intent.map_or_else(|| span.clone(), |(key, _)| before(span, direction, &key)), None);
+    if at < Timestamp::MAX {
+        mvcc::scan(reader, &span, Timestamp::MAX, direction, &mut |key, version| {
+            newer = (version.ts > at).then(|| Key::copy_from_slice(key));
+            newer.is_none()
+        })?;
+    }
+    Ok(newer.map_or_else(|| span.clone(), |key| before(&span, direction, &key)))
+}
+
 /// What a locking scan does about an intent that stops it: it pushes a running transaction above `at`, and resolves a finished one.
 fn settle(key: Key, intent: Intent, at: Timestamp) -> Blocked {
     let push_to = intent.head().is_early().then_some(at);
@@ -423,12 +461,9 @@ fn look_for_intents(
     Ok((found, any))
 }
 
-/// What a scan at `at` need not look at.
-fn skip(inner: &Inner, scan: &RangeScan, at: Timestamp) -> Skip {
-    let found = if scan.direction == Direction::Forward { inner.cache.dead.skip(&scan.span, at) } else { None };
-    let (begin, newest) = found.map_or((None, Timestamp::ZERO), |(begin, newest)| (Some(begin), newest));
-    let later = inner.cache.dead.within(&from(scan, begin.as_ref()), scan.direction, at);
-    Skip { begin, newest, later }
+/// Gives up the claims of a scan that will not run in columns.
+fn release_claims(state: &RangeState, pieces: Option<&[Piece]>) {
+    pieces.into_iter().flatten().filter_map(Piece::claim).for_each(|number| state.lock().cache.columns.keep_new(number, Vec::new()));
 }
 
 pub(super) fn scan_reply(stretch: Stretch, valid_at: Timestamp, locked: Vec<LockedRow>, hint: Timestamp) -> ScanReply {

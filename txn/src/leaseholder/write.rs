@@ -15,6 +15,7 @@ use super::Leaseholders;
 use super::cache::Newest;
 use super::latches::LatchSpec;
 use super::lock_checks::check_held;
+use super::misses::{self, OnMiss};
 use super::range::{After, Blocked, LatchGuard, RangeState};
 use super::read::{raise, take_lock};
 use super::records::{record_latch, with_records};
@@ -57,13 +58,15 @@ impl Leaseholders {
             Err(Blocked::Refused(refusal)) => matches!(**refusal, Refusal::Kv(KvError::LockNotAvailable { .. })),
             _ => false,
         };
+        // A miss would leave the request's place in the lock's queue behind.
         if let (true, Some(first)) = (held, writes.first())
-            && let Some(committed) = self.own_version(header, &first.key, Timestamp::MAX)?
+            && let Some(committed) = misses::waiting(|| self.own_version(header, &first.key, Timestamp::MAX))?
         {
             // A replay: others hold the rows by now, and must not be waited for.
             return Ok(Outcome::Answer(Response::Committed(committed)));
         }
         let Begun { lease, latches, floor, known } = begun?;
+        let _notes = OnMiss(|| restore_notes(state, attempt, writes, &known));
         let reader = self.reader();
         let mut need = floor;
         let newest = self.newest_of(state, header, writes, &known)?;
@@ -131,6 +134,7 @@ impl Leaseholders {
         let attempt = header.attempt;
         let record = stage.map(|_| record_latch(anchor, attempt));
         let Begun { lease, latches, floor, known } = self.begin_landing(state, attempt, at, writes, &Reads::default(), record)?;
+        let _notes = OnMiss(|| restore_notes(state, attempt, writes, &known));
         let reader = self.reader();
         let (mut need, mut highest, mut fresh) = (floor, Timestamp::ZERO, Vec::with_capacity(writes.len()));
         let mut replaced = Vec::new();
@@ -555,6 +559,14 @@ impl Leaseholders {
             check_held(&state.lock(), header.attempt, &write.key, granted)?;
         }
         Ok(Checked::Above(newest.map_or(Timestamp::ZERO, |(ts, _)| ts.next())))
+    }
+}
+
+/// Gives the locks back what a landing has taken from them. It still holds its latches, and has written nothing.
+fn restore_notes(state: &RangeState, attempt: AttemptId, writes: &[Write], known: &[Option<Newest>]) {
+    let locks = &mut state.lock().locks;
+    for (write, known) in writes.iter().zip(known) {
+        known.iter().for_each(|newest| locks.note(&write.key, attempt, *newest));
     }
 }
 

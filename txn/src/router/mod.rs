@@ -27,6 +27,7 @@ mod moved;
 mod near;
 mod range_hints;
 mod registry;
+mod remote_reads;
 mod renew;
 mod serve;
 mod settle;
@@ -344,9 +345,14 @@ impl Router {
             return self.leaseholders.valid_closed(&*replica, reads, *at).map(|newest| Ok(Response::Valid(newest)));
         }
         let answer = self.leaseholders.read_closed(&*replica, header, request)?;
-        self.follower_reads.fetch_add(1, Ordering::Relaxed);
+        self.follower_reads.fetch_add(answer.is_ok().into(), Ordering::Relaxed);
         self.note_read(&replica, key, header.read_ts);
         Some(answer)
+    }
+
+    /// [`Router::read_nearby`], which holds no thread while it waits for the disk.
+    pub(crate) async fn load_nearby(&self, header: &Header, request: &Request) -> Option<Result<Response, KvError>> {
+        self.leaseholders.read_replica(header, request, || self.read_nearby(header, request)).await
     }
 
     /// All nodes that are known here.
@@ -478,7 +484,10 @@ impl Router {
         };
         match outcome {
             Ok(bytes) => {
-                postcard::from_bytes(&bytes).map_err(|e| SendError::Kv(KvError::Internal(format!("decoding the answer of {node}: {e}"))))
+                let undecodable = |e| SendError::Kv(KvError::Internal(format!("decoding the answer of {node}: {e}")));
+                let (answer, trailer) = postcard::take_from_bytes(&bytes).map_err(undecodable)?;
+                remote_reads::count(trailer);
+                Ok(answer)
             }
             Err(TransportError::NoAnswer(_)) => {
                 self.links.failed(node);

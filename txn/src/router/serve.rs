@@ -9,10 +9,13 @@ use bytes::Bytes;
 use futures::future::join_all;
 use meridian_clock::heavy;
 use meridian_replication::api::{NodeId, NotLeaseholder, RangeId};
+use meridian_storage::Version;
+use meridian_storage::disk_reads::DiskReads;
 use meridian_storage::mvcc::AttemptId;
+use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
-use super::{ELECTION_PATIENCE, LOCK_CALL_TIMEOUT, NEWS_CHECK, Router, SendError, near, spans};
+use super::{ELECTION_PATIENCE, LOCK_CALL_TIMEOUT, NEWS_CHECK, Router, SendError, near, remote_reads, spans};
 use crate::api::{LockInfo, SessionId};
 use crate::attempt;
 use crate::leaseholder::RangeState;
@@ -36,10 +39,10 @@ impl Router {
         let (envelope, trailer) = postcard::take_from_bytes::<Envelope>(body).map_err(|e| format!("malformed KV request: {e}"))?;
         let span = spans::serve(trailer);
         let answer = match envelope {
-            Envelope::Batch(batch) => postcard::to_stdvec(&span.scope(pin!(self.serve_batch(batch))).await),
+            Envelope::Batch(batch) => self.encode(DiskReads::of(pin!(span.scope(pin!(self.serve_batch(batch))))).await),
             Envelope::Batches(batches) => {
                 let answers = join_all(batches.into_iter().map(|batch| Box::pin(self.serve_batch(batch))));
-                postcard::to_stdvec(&span.scope(pin!(answers)).await)
+                self.encode(DiskReads::of(pin!(span.scope(pin!(answers)))).await)
             }
             Envelope::Call(body) => Ok(self.answer_call(body).await),
             Envelope::GroupRequests { .. } => return Err("a one-way message came as a KV request".into()),
@@ -47,7 +50,7 @@ impl Router {
                 if matches!(batch.request, Request::Scan(_) | Request::Scans { .. }) {
                     heavy::enter().await;
                 }
-                postcard::to_stdvec(&self.read_nearby(&batch.header, &batch.request).and_then(Result::ok))
+                postcard::to_stdvec(&self.load_nearby(&batch.header, &batch.request).await.and_then(Result::ok))
             }
             Envelope::Alive(attempts) => postcard::to_stdvec(&attempts.iter().map(|a| self.registry.is_alive(*a)).collect::<Vec<_>>()),
             Envelope::ObjectLocks(body) => object_locks.serve(&body).await,
@@ -64,6 +67,11 @@ impl Router {
             }
         };
         answer.map(Bytes::from).map_err(|e| format!("encoding an answer: {e}"))
+    }
+
+    fn encode(&self, (answer, reads): (impl Serialize, DiskReads)) -> postcard::Result<Vec<u8>> {
+        let answer = postcard::to_stdvec(&answer)?;
+        if self.all_know(Version::LARGE_CLUSTERS) { remote_reads::append(answer, reads) } else { Ok(answer) }
     }
 
     async fn serve_batch(&self, batch: Batch) -> Result<Response, Refusal> {

@@ -4,11 +4,12 @@
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
+use meridian_storage::disk_reads::DiskReads;
 use parking_lot::Mutex;
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde::{Deserialize, Serialize};
 
-use super::context::ExecContext;
+use super::context::{ExecContext, node_id};
 use crate::catalog::descriptor::Oid;
 use crate::plan::node::{IndexRange, Node, Plan, Scan};
 
@@ -165,6 +166,8 @@ struct State {
     with_new_keys: FxHashSet<Oid>,
     /// The number of the last event that the session has marked for change streams.
     last_row_event: u64,
+    /// For `EXPLAIN ANALYZE`: the disk reads of each node of the plan, with those of its inputs.
+    disk_reads: FxHashMap<usize, DiskReads>,
 }
 
 /// See the module's description.
@@ -203,6 +206,20 @@ impl SessionMonitor {
             (Some((LongCommand::Rewrite, progress)), TableAccess::Insert) => progress.rows_written += counts.rows,
             _ => {}
         }
+    }
+
+    pub(super) fn count_disk_reads(&self, node: usize, reads: DiskReads) {
+        self.state.lock().disk_reads.entry(node).and_modify(|sum| *sum = sum.plus(reads)).or_insert(reads);
+    }
+
+    /// The disk reads of a node of the plan that `EXPLAIN ANALYZE` has run.
+    pub fn disk_reads(&self, node: &Plan) -> DiskReads {
+        self.state.lock().disk_reads.get(&node_id(node)).copied().unwrap_or_default()
+    }
+
+    /// Forgets the disk reads of the last plan.
+    pub fn clear_disk_reads(&self) {
+        self.state.lock().disk_reads.clear();
     }
 
     /// What was counted since the last call.

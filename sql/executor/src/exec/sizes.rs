@@ -24,7 +24,7 @@ use crate::rights::{Privileges, Rights, predefined};
 use crate::types::Datum;
 
 /// Bytes of one index that are read before the rest is extrapolated.
-const MEASURED_BYTES_MAX: u64 = 8 << 20;
+const MEASURED_BYTES_MAX: u64 = 256 << 10;
 /// The timestamp that is stored with each entry.
 const TIMESTAMP_BYTES: u64 = 8;
 /// `pg_default`, which has all databases, and `pg_global`, which has nothing.
@@ -190,8 +190,9 @@ async fn key_and_value_bytes(entries: &Entries, cx: &mut ExecContext<'_>) -> Res
             let scaled = |bytes: u64| (bytes as f64 * estimate as f64 / count as f64) as u64;
             return Ok((scaled(keys), scaled(values)));
         }
+        let limit_bytes = if keys + values < MEASURED_BYTES_MAX { MEASURED_BYTES_MAX } else { 0 };
         let scan =
-            Scan { span, direction: Direction::Forward, columns: Columns::All, limit_rows: 0, limit_bytes: 0, program: None, lock: None };
+            Scan { span, direction: Direction::Forward, columns: Columns::All, limit_rows: 0, limit_bytes, program: None, lock: None };
         let page = cx.scan(scan).await?;
         for (key, value) in &page.rows {
             count += 1;

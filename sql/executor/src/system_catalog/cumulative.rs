@@ -246,6 +246,7 @@ fn progress_cell(column: &str, command: LongCommand, progress: &Progress) -> Opt
 
 fn wait_events() -> Vec<Row> {
     let others = [
+        ("IO", "DataFileRead", "The statement waits for a slow disk of this node to read a block"),
         ("Lock", "advisory", "Another session holds an advisory lock"),
         ("Lock", "relation", "Another transaction holds a lock on a table or another object"),
         ("Lock", "transactionid", "Another transaction holds a lock on a row"),

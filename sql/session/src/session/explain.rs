@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use meridian_storage::disk_reads::DiskReads;
 use meridian_txn::api::Trips;
 use sqlparser::ast;
 use tokio::time::Instant;
@@ -97,18 +98,20 @@ impl Session {
             if let Some(txn) = &mut self.txn {
                 txn.kv.begin_statement();
             }
+            self.env.functions.statistics.monitor().clear_disk_reads();
             let began = Instant::now();
             let mut running = self.running(planned, true);
             // The rows are what ANALYZE counts; nobody reads them.
             while self.next_batch(&mut running, params.clone(), Commit::Later).await?.is_some() {}
             around.execution_ms = summary.then(|| began.elapsed().as_secs_f64() * 1e3);
+            let monitor = self.env.functions.statistics.monitor();
             let figures = |node: &Plan| {
                 running.execution.stats(node).map(|s| Figures {
                     first_ms: s.first_micros as f64 / 1e3,
                     total_ms: s.micros as f64 / 1e3,
                     rows: s.rows,
                     loops: s.loops,
-                    extra: extra(node, &s, options.format == ExplainFormat::Text),
+                    extra: [extra(node, &s, options.format == ExplainFormat::Text), buffers(monitor.disk_reads(node), options)].concat(),
                 })
             };
             let figures: FigureSource<'_> = if secured { &no_figures } else { &figures };
@@ -181,4 +184,16 @@ fn extra(node: &Plan, stats: &NodeStats, as_text: bool) -> Vec<(String, String)>
         say("KV Requests", format!("local={} network={} ranges={}", stats.local_batches, stats.remote_batches, stats.ranges));
     }
     extra
+}
+
+/// The reads of data files that a node and its inputs have caused, on any node of the cluster.
+fn buffers(reads: DiskReads, options: &ExplainOptions) -> Vec<(String, String)> {
+    let millis = reads.time.as_secs_f64() * 1e3;
+    let entries = match options.format {
+        _ if !options.buffers => return Vec::new(),
+        ExplainFormat::Text if reads.count == 0 => return Vec::new(),
+        ExplainFormat::Text => [("Buffers", format!("shared read={}", reads.count)), ("I/O Timings", format!("shared read={millis:.3}"))],
+        _ => [("Shared Read Blocks", reads.count.to_string()), ("I/O Read Time", format!("{millis:.3}"))],
+    };
+    entries.into_iter().take(if options.timing { 2 } else { 1 }).map(|(name, value)| (name.to_owned(), value)).collect()
 }

@@ -344,6 +344,7 @@ fn activity(pid: i32, entry: &SessionEntry, event: Option<WaitEvent>, now: i64) 
     let changed = i64::try_from(entry.changed.elapsed().as_micros()).unwrap_or(i64::MAX);
     // Between statements a session waits for its client.
     let event = event.map(WaitEvent::labels).map(|(kind, name, _)| (kind, name));
+    let event = if entry.cancel.waits_for_disk() { Some(("IO", "DataFileRead")) } else { event };
     let wait = if entry.active { entry.wait.or(event) } else { Some(("Client", "ClientRead")) };
     Activity {
         pid,

@@ -426,7 +426,7 @@ pub struct ExplainOptions {
     pub timing: bool,
     /// SUMMARY
     pub summary: Option<bool>,
-    /// BUFFERS, WAL: what went to the store is shown with ANALYZE anyway.
+    /// BUFFERS: disk reads are shown.
     pub buffers: bool,
     /// SETTINGS
     pub settings: bool,

@@ -8,10 +8,24 @@
 //! (`eviction`). So rows get all of their share in the end, and both together never take more than both shares.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 /// One in so many bytes of a share is never lent.
 const RESERVE: usize = 16;
+/// A cache reports its hits in groups of so many, since all threads share the count.
+const HITS_PER_REPORT: u64 = 64;
+
+/// The use of a node's memory for rows.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RowCacheUsage {
+    /// Bytes in use, with those that are lent to columns.
+    pub bytes: usize,
+    /// Bytes that may be used.
+    pub capacity: usize,
+    /// Reads that it has answered since the node started, approximately.
+    pub hits: u64,
+}
 
 #[derive(Debug, Default)]
 struct Share {
@@ -42,14 +56,15 @@ enum Neighbour {
 pub struct Budget {
     own: Arc<Share>,
     neighbour: Neighbour,
+    hits: AtomicU64,
 }
 
 impl Budget {
     /// A budget that lends, and the one that borrows from it.
     pub fn pair() -> (Budget, Budget) {
         let (lender, borrower) = (Arc::<Share>::default(), Arc::<Share>::default());
-        let lends = Budget { own: lender.clone(), neighbour: Neighbour::Borrower(borrower.clone()) };
-        (lends, Budget { own: borrower, neighbour: Neighbour::Lender(lender) })
+        let lends = Budget { own: lender.clone(), neighbour: Neighbour::Borrower(borrower.clone()), ..Budget::default() };
+        (lends, Budget { own: borrower, neighbour: Neighbour::Lender(lender), ..Budget::default() })
     }
 
     /// Sets the size of its own share.
@@ -83,6 +98,18 @@ impl Budget {
             self.give(bytes);
         }
         fits
+    }
+
+    /// Counts a hit of a cache that has had `hits` with it.
+    pub fn count_hit(&self, hits: u64) {
+        if hits.is_multiple_of(HITS_PER_REPORT) {
+            self.hits.fetch_add(HITS_PER_REPORT, Ordering::Relaxed);
+        }
+    }
+
+    /// The hits of all caches.
+    pub fn hits(&self) -> u64 {
+        self.hits.load(Ordering::Relaxed)
     }
 
     /// Gives memory back.

@@ -3,6 +3,9 @@
 //!
 //! Every key there has a tombstone at or below `newest` as its newest version, or no version. A read notes it that holds a read latch over the span from its look to its note. It is cut at
 //! every key whose write latch is taken.
+//!
+//! A scan can use a span only if its snapshot is at or above `newest`. So a long span must not take the timestamp of a row that has just been deleted
+//! beside it: every concurrent scan would read all of it. Neighbours stay apart until the younger one is old enough for the size of the older.
 
 use std::collections::BTreeMap;
 
@@ -10,19 +13,32 @@ use meridian_clock::Timestamp;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
 
-use crate::leaseholder::dead_runs::DeadRun;
+use crate::leaseholder::dead_runs::{DeadRun, Skip};
 
 /// At least this many dead rows must stand in front of a live one to be noted.
 pub const DEAD_MIN: usize = 4;
-/// Spans of a range; with more, all are forgotten.
+/// Spans of a range; with more, the shorter half is forgotten.
 pub const SPANS_MAX: usize = 512;
-/// The most spans that one scan steps over.
+/// The most runs that one scan steps over. Spans that touch are one run.
 const SKIPPED_MAX: usize = 32;
+/// A span joins a younger neighbour if it has at most so many rows, and so many more for each millisecond of the neighbour's age. That bounds what a
+/// scan reads in vain by the age of its snapshot.
+const JOINED_ROWS: u128 = 64;
+const JOINED_ROWS_PER_MS: u128 = 10;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Dead {
     end: Key,
     newest: Timestamp,
+    /// An estimate.
+    rows: usize,
+}
+
+impl Dead {
+    fn may_join(&self, other: &Dead, now: Timestamp) -> bool {
+        let (older, younger) = if self.newest <= other.newest { (self, other) } else { (other, self) };
+        older.newest == younger.newest || older.rows as u128 <= JOINED_ROWS + JOINED_ROWS_PER_MS * now.since(younger.newest).as_millis()
+    }
 }
 
 /// Those of one range, by their first key.
@@ -38,49 +54,69 @@ impl DeadSpans {
         DeadSpans { spans: BTreeMap::new(), spans_max }
     }
 
-    /// Where a read of `span` at `at`, forward, may begin, and up to when the rows died that it does not look at. `None`: at its start.
-    pub fn skip(&self, span: &Span, at: Timestamp) -> Option<(Key, Timestamp)> {
-        let (_, dead) = self.at(&span.start)?;
-        (dead.newest <= at).then(|| (dead.end.clone().min(span.end.clone()), dead.newest))
-    }
-
-    /// The first spans that a scan of `span` at `at` can step over, in its order.
-    pub(in crate::leaseholder) fn within(&self, span: &Span, direction: Direction, at: Timestamp) -> Vec<DeadRun> {
+    /// What a scan of `span` at `at` need not look at.
+    pub(in crate::leaseholder) fn skips(&self, span: &Span, direction: Direction, at: Timestamp) -> Skip {
+        let mut skip = Skip::default();
         if self.spans.is_empty() || span.is_empty() {
-            return Vec::new();
+            return skip;
         }
         let first = self.at(&span.start).map_or(&span.start, |(start, _)| start);
-        let usable = self.spans.range::<Key, _>(first..&span.end).filter(|(_, dead)| dead.newest <= at);
-        let runs = usable.map(|(start, dead)| DeadRun { span: Span { start: start.clone(), end: dead.end.clone() }, newest: dead.newest });
-        if direction == Direction::Forward { runs.take(SKIPPED_MAX).collect() } else { runs.rev().take(SKIPPED_MAX).collect() }
+        let mut usable = self.spans.range::<Key, _>(first..&span.end).filter(|(_, dead)| dead.newest <= at);
+        let is_forward = direction == Direction::Forward;
+        while let Some((start, dead)) = if is_forward { usable.next() } else { usable.next_back() } {
+            if is_forward && skip.later.is_empty() && start <= skip.begin.as_ref().unwrap_or(&span.start) {
+                (skip.begin, skip.newest) = (Some((&dead.end).min(&span.end).clone()), skip.newest.max(dead.newest));
+            } else if let Some(run) = skip.later.last_mut().filter(|run| run.span.end == *start || run.span.start == dead.end) {
+                run.span = Span { start: start.min(&run.span.start).clone(), end: (&dead.end).max(&run.span.end).clone() };
+                (run.newest, run.rows) = (run.newest.max(dead.newest), run.rows.saturating_add(dead.rows));
+            } else if skip.later.len() < SKIPPED_MAX {
+                skip.later.push(DeadRun {
+                    span: Span { start: start.clone(), end: dead.end.clone() },
+                    newest: dead.newest,
+                    rows: dead.rows,
+                });
+            } else {
+                break;
+            }
+        }
+        skip
     }
 
     fn at(&self, key: &Key) -> Option<(&Key, &Dead)> {
         self.spans.range::<Key, _>(..=key).next_back().filter(|(_, dead)| dead.end > *key)
     }
 
-    /// Notes that all of `span` died at or before `newest`.
-    pub fn add(&mut self, span: &Span, newest: Timestamp) {
+    /// Notes a run, which a scan with the snapshot `now` has found.
+    pub(in crate::leaseholder) fn add(&mut self, DeadRun { span, newest, rows }: DeadRun, now: Timestamp) {
         if span.is_empty() || self.spans_max == 0 {
             return;
         }
-        let mut merged = (span.start.clone(), Dead { end: span.end.clone(), newest });
-        if let Some((start, before)) = self.spans.range::<Key, _>(..=&span.start).next_back()
-            && before.end >= span.start
-        {
-            merged.0 = start.clone();
+        self.cut(&span);
+        if self.spans.len() >= self.spans_max {
+            let mut sizes: Vec<usize> = self.spans.values().map(|dead| dead.rows).collect();
+            let median = *sizes.select_nth_unstable(self.spans.len() / 2).1;
+            self.spans.retain(|_, dead| dead.rows > median);
         }
-        let overlapped: Vec<Key> = self.spans.range::<Key, _>(&merged.0..=&span.end).map(|(start, _)| start.clone()).collect();
-        for start in overlapped {
-            if let Some(other) = self.spans.remove(&start) {
-                merged.1.newest = merged.1.newest.max(other.newest);
-                merged.1.end = merged.1.end.max(other.end);
+        self.spans.insert(span.start.clone(), Dead { end: span.end, newest, rows });
+        self.join_around(span.start, now);
+    }
+
+    /// Joins what may be joined among the spans that touch one another on both sides of `start`.
+    fn join_around(&mut self, mut start: Key, now: Timestamp) {
+        while let Some((before, _)) = self.spans.range::<Key, _>(..&start).next_back().filter(|(_, dead)| dead.end == start) {
+            start = before.clone();
+        }
+        while let Some((left, right)) = self.spans.get(&start).and_then(|left| Some((left, self.spans.get(&left.end)?))) {
+            let next = left.end.clone();
+            if left.may_join(right, now) {
+                let joined =
+                    Dead { end: right.end.clone(), newest: left.newest.max(right.newest), rows: left.rows.saturating_add(right.rows) };
+                self.spans.remove(&next);
+                self.spans.insert(start.clone(), joined);
+            } else {
+                start = next;
             }
         }
-        if self.spans.len() >= self.spans_max {
-            self.spans.clear();
-        }
-        self.spans.insert(merged.0, merged.1);
     }
 
     /// `keys` and what lies in `span` is about to change.
@@ -89,18 +125,27 @@ impl DeadSpans {
             return;
         }
         for key in keys {
-            let Some((start, dead)) = self.at(key) else { continue };
-            let (start, behind) = (start.clone(), Span { start: Span::point(key.clone()).end, end: dead.end.clone() });
-            let newest = dead.newest;
-            self.spans.remove(&start);
-            for part in [Span { start, end: key.clone() }, behind] {
-                if !part.is_empty() {
-                    self.spans.insert(part.start, Dead { end: part.end, newest });
-                }
+            if self.at(key).is_some() {
+                self.cut(&Span::point(key.clone()));
             }
         }
-        if let Some(span) = span {
-            self.spans.retain(|start, dead| dead.end <= span.start || *start >= span.end);
+        span.filter(|span| !span.is_empty()).into_iter().for_each(|span| self.cut(span));
+    }
+
+    /// Forgets `span`, and keeps what lies on either side.
+    fn cut(&mut self, span: &Span) {
+        while let Some((start, dead)) = self.spans.range::<Key, _>(..&span.end).next_back().filter(|(_, dead)| dead.end > span.start) {
+            let (start, mut dead) = (start.clone(), dead.clone());
+            // Nobody knows on which side the rows are. Inserts cut the empty side again and again, which then counts for ever less.
+            dead.rows /= if start < span.start && dead.end > span.end { 2 } else { 1 };
+            if start < span.start {
+                self.spans.insert(start, Dead { end: span.start.clone(), ..dead });
+            } else {
+                self.spans.remove(&start);
+            }
+            if dead.end > span.end {
+                self.spans.insert(span.end.clone(), dead);
+            }
         }
     }
 }
@@ -121,6 +166,26 @@ mod tests {
 
     fn span(a: u8, b: u8) -> Span {
         Span { start: key(a.min(b)), end: key(a.max(b)) }
+    }
+
+    fn skip(dead: &DeadSpans, span: &Span, at: Timestamp) -> Option<(Key, Timestamp)> {
+        let skip = dead.skips(span, Direction::Forward, at);
+        Some((skip.begin?, skip.newest))
+    }
+
+    /// One job is finished every millisecond, and another worker's snapshot is five milliseconds old.
+    #[test]
+    fn a_slightly_older_snapshot_skips_nearly_all_of_a_long_run() {
+        let key = |job: u64| Key::copy_from_slice(&job.to_be_bytes());
+        let at = |ms: u64| Timestamp::ZERO.plus(std::time::Duration::from_millis(ms));
+        let (mut dead, all) = (DeadSpans::new(SPANS_MAX), Span::new(key(0), key(u64::MAX)));
+        dead.add(DeadRun { span: Span::new(key(0), key(1_000_000)), newest: at(1), rows: 1_000_000 }, at(1));
+        for (ms, job) in (10..20_000).zip(1_000_000..) {
+            dead.add(DeadRun { span: Span::new(key(job), key(job + 1)), newest: at(ms), rows: 1 }, at(ms));
+            assert!(skip(&dead, &all, at(ms - 5)).is_some_and(|(begin, _)| begin >= key(job - 200)), "{job}");
+            assert_eq!(skip(&dead, &all, at(ms)), Some((key(job + 1), at(ms))));
+            assert!(dead.spans.len() < 16, "{}", dead.spans.len());
+        }
     }
 
     #[derive(Clone, Debug)]
@@ -149,16 +214,17 @@ mod tests {
                     Step::Scan(a, b) => {
                         let (a, b) = (a.min(b), a.max(b));
                         for at in [now, now / 2] {
-                            if let Some((to, newest)) = dead.skip(&span(a, b), Timestamp::from_raw(at)) {
+                            if let Some((to, newest)) = skip(&dead, &span(a, b), Timestamp::from_raw(at)) {
                                 prop_assert!(to <= key(b) && newest.as_raw() <= at);
                                 prop_assert!((a..to[0]).all(|n| !live.contains(&n) && died[n as usize] <= newest.as_raw()));
                             }
                         }
                         let first = (a..b).find(|n| live.contains(n)).unwrap_or(b);
                         let newest = (a..first).map(|n| died[n as usize]).max().unwrap_or(0);
-                        dead.add(&span(a, first), Timestamp::from_raw(newest));
+                        let rows = 10 * usize::from(first - a);
+                        dead.add(DeadRun { span: span(a, first), newest: Timestamp::from_raw(newest), rows }, Timestamp::from_raw(now));
                         if first > a {
-                            prop_assert!(dead.skip(&span(a, b), Timestamp::from_raw(now)).is_some_and(|(to, _)| to >= key(first)));
+                            prop_assert!(skip(&dead, &span(a, b), Timestamp::from_raw(now)).is_some_and(|(to, _)| to >= key(first)));
                         }
                     }
                     Step::Write(n, alive) => {

@@ -88,6 +88,7 @@ pub struct Cache {
     pub gaps: Gaps,
     pub dead: DeadSpans,
     pub columns: Columns,
+    row_hits: u64,
     memory: Memory,
 }
 
@@ -102,6 +103,7 @@ impl Cache {
             gaps: Gaps::new(budget(CacheKind::Rows, &memory.rows)),
             dead: DeadSpans::new(if is_used(CacheKind::Dead) { dead::SPANS_MAX } else { 0 }),
             columns: Columns::new(budget(CacheKind::Columns, &memory.columns)),
+            row_hits: 0,
             memory,
         }
     }
@@ -140,7 +142,16 @@ impl Cache {
         {
             return Known::Version(version);
         }
-        self.rows.look(key, at)
+        let known = self.rows.look(key, at);
+        if matches!(known, Known::Version(_)) {
+            self.count_row_hit();
+        }
+        known
+    }
+
+    fn count_row_hit(&mut self) {
+        self.row_hits += 1;
+        self.memory.rows.count_hit(self.row_hits);
     }
 
     /// The newest version of `key`, if it is known. The caller makes sure that nobody holds a write latch there.
@@ -151,6 +162,9 @@ impl Cache {
     /// The newest version of `key` for an attempt that has just locked it, or a ticket to keep that version.
     pub fn look_locked(&mut self, key: &Key) -> Result<Option<Version>, Option<Ticket>> {
         let known = self.rows.look_locked(key);
+        if known.is_ok() {
+            self.count_row_hit();
+        }
         if known.is_err() && self.gaps.contains(key) {
             return Ok(None);
         }

@@ -147,6 +147,12 @@ impl RowCache {
         Known::Ask(None)
     }
 
+    /// The read that has missed `key` will be repeated, which is no second read.
+    pub fn forget_miss(&mut self, key: &[u8]) {
+        let place = place_of(key);
+        self.slot_for(place).filter(|slot| slot.missed == place.tag).into_iter().for_each(|slot| slot.missed = 0);
+    }
+
     /// The newest version of `key` for an attempt that has just locked it and holds the mutex, or a ticket to keep that version.
     pub fn look_locked(&mut self, key: &[u8]) -> Result<Option<Version>, Option<Ticket>> {
         let (place, epoch) = (place_of(key), self.epoch);

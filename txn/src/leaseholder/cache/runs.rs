@@ -155,10 +155,10 @@ impl Loaded {
 }
 
 /// Reads the rows of a run: the newest versions from the start of `span` on, up to the first intent. Those are looked for last, and only among the rows: what
-/// is laid or resolved meanwhile is latched, and all of `span` may hold the remains of a million.
+/// is laid or resolved meanwhile is latched, and all of `span` may hold the remains of a million. An error or a cache miss ends the run early.
 pub fn read(reader: &dyn Reader, span: &Span) -> Result<Loaded, StorageError> {
     let (mut rows, mut bytes, mut end, mut visits) = (Rows::default(), Vec::with_capacity(BYTES_MAX), span.end.clone(), 0);
-    mvcc::scan(reader, span, Timestamp::MAX, Direction::Forward, &mut |key, version| {
+    let scanned = mvcc::scan(reader, span, Timestamp::MAX, Direction::Forward, &mut |key, version| {
         visits += 1;
         if visits > VISITS_MAX
             || rows.places.len() >= ROWS_MAX
@@ -173,8 +173,12 @@ pub fn read(reader: &dyn Reader, span: &Span) -> Result<Loaded, StorageError> {
             rows.push(&mut bytes, key, value, (version.ts, version.writer));
         }
         true
-    })?;
+    });
     rows.finish(bytes);
+    if let Err(error) = scanned {
+        let last = rows.places.len().checked_sub(1).ok_or(error)?;
+        end = Span::point(Key::copy_from_slice(rows.key(last))).end;
+    }
     mvcc::intents(reader, &Span { start: span.start.clone(), end: end.clone() }, &mut |key, _| {
         end = Key::copy_from_slice(key);
         false
@@ -308,8 +312,14 @@ impl Runs {
         (run.end > key).then_some(run)
     }
 
+    /// Whether a run covers `key`.
+    pub fn contains(&mut self, key: &Key) -> bool {
+        self.run_of(key).is_some()
+    }
+
     fn hit(&mut self) {
         self.hits += 1;
+        self.budget.count_hit(self.hits);
         self.credit = (self.credit + 1).min(CREDIT_MAX);
     }
 

@@ -167,6 +167,8 @@ function historyPanel(signal) {
     new Chart("Statement latency", [series("p50", "p50_ms"), series("p99", "p99_ms", "--second")], milliseconds, signal),
     new Chart("Errors per second", failures, compact, signal),
     new Chart("Disk sync", [series("slowest node", "slowest_sync_ms")], milliseconds, signal),
+    new Chart("Disk reads per second", [series("all nodes", "reads_per_second")], compact, signal),
+    new Chart("Disk read", [series("slowest node", "slowest_read_ms")], milliseconds, signal),
   ];
   const panel = new Panel("Last hour");
   const grid = html("div", { class: "charts" }, charts.map((chart) => chart.element));

@@ -1,8 +1,10 @@
 //! The plain ones: one row, no row, literal rows, filter, project, append; and the wrapper that keeps figures.
 
+use std::pin::pin;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use meridian_storage::disk_reads::DiskReads;
 use meridian_txn::api::TxnStats;
 use tokio::time::Instant;
 
@@ -386,13 +388,14 @@ impl Instrumented {
     }
 
     /// Notes what a call has cost, and how many rows it gave.
-    fn end(&mut self, plan: &Plan, begun: &Begun, rows: usize, cx: &mut ExecContext<'_>) {
+    fn end(&mut self, plan: &Plan, begun: &Begun, rows: usize, reads: DiskReads, cx: &mut ExecContext<'_>) {
         let after = cx.txn.stats();
         let first = !std::mem::replace(&mut self.started, true);
         let (memory, spilled) = ((cx.memory.used() as u64).saturating_sub(self.others), cx.spill.written().saturating_sub(begun.written));
+        let id = cx.state.aliases.get(&node_id(plan)).copied().unwrap_or(node_id(plan));
+        cx.functions.monitor().filter(|_| reads.count > 0).inspect(|monitor| monitor.count_disk_reads(id, reads));
         if let Some(stats) = &mut cx.state.stats {
-            let id = node_id(plan);
-            let stats = stats.entry(cx.state.aliases.get(&id).copied().unwrap_or(id)).or_default();
+            let stats = stats.entry(id).or_default();
             stats.loops += u64::from(first);
             stats.micros += begun.at.elapsed().as_micros() as u64;
             stats.local_batches += after.local_batches - begun.txn.local_batches;
@@ -412,17 +415,17 @@ impl Instrumented {
 impl Operator for Instrumented {
     async fn next(&mut self, plan: &Plan, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
         let begun = self.begin(cx);
-        let result = self.inner.next(plan, cx).await;
+        let (result, reads) = DiskReads::of(pin!(self.inner.next(plan, cx))).await;
         let rows = if let Ok(Some(batch)) = &result { batch.len } else { 0 };
-        self.end(plan, &begun, rows, cx);
+        self.end(plan, &begun, rows, reads, cx);
         result
     }
 
     async fn next_batch(&mut self, plan: &Plan, cx: &mut ExecContext<'_>) -> Result<Option<Batch>> {
         let begun = self.begin(cx);
-        let result = self.inner.next_batch(plan, cx).await;
+        let (result, reads) = DiskReads::of(pin!(self.inner.next_batch(plan, cx))).await;
         let rows = if let Ok(Some(batch)) = &result { batch.len() } else { 0 };
-        self.end(plan, &begun, rows, cx);
+        self.end(plan, &begun, rows, reads, cx);
         result
     }
 

@@ -224,7 +224,9 @@ fn value(plan: &Plan, options: &ExplainOptions, p: &Printer<'_>, figures: Figure
         node.insert("Actual Rows".into(), json!(f.rows.checked_div(f.loops).unwrap_or(0)));
         node.insert("Actual Loops".into(), json!(f.loops));
         for (key, value) in f.extra {
-            node.insert(key, json!(value));
+            // Programs that draw plans compute with these.
+            let number = value.parse::<serde_json::Number>().ok().filter(|_| matches!(&key[..], "Shared Read Blocks" | "I/O Read Time"));
+            node.insert(key, number.map_or_else(|| json!(value), |number| json!(number)));
         }
     }
     // If the join stands for a projection, the projection's properties are shown, too.
