@@ -23,6 +23,7 @@
 
 mod budget;
 mod forecast;
+mod merge_schedule;
 mod queue;
 mod status;
 mod steps;

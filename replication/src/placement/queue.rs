@@ -32,6 +32,7 @@ use tokio::time::Instant;
 
 use super::budget::{Budget, Priority};
 use super::forecast::Forecast;
+use super::merge_schedule::MergeSchedule;
 use super::status::PlacementStatus;
 use super::steps::{Planned, Running, Step};
 use crate::allocator::balance::{Footprint, Stores};
@@ -44,8 +45,6 @@ use crate::span_config::borders::border_rows;
 use crate::span_config::{Wishes, is_system_key, span_config_rows};
 use crate::store_usage::table_of;
 
-/// A range that has asked its neighbour in vain does so again after so many looks for ranges to merge.
-const MERGE_AGAIN: u32 = 24;
 /// How long a pass waits for one step before it starts the next.
 const STEP_WAIT: Duration = Duration::from_secs(1);
 /// Passes keep this distance for each range, up to a few intervals, so that they take a small share of a processor.
@@ -131,8 +130,7 @@ pub struct ReplicateQueue {
     hot: Mutex<BTreeMap<RangeId, (Instant, Instant)>>,
     /// Ranges split by load.
     halved: AtomicU64,
-    /// When it is time to look for ranges to merge, and which have asked their neighbours in vain.
-    merges: Mutex<(Instant, BTreeMap<RangeId, Instant>)>,
+    merges: Mutex<MergeSchedule>,
     /// No move for balance before this: heartbeats must have carried the effect of the last ones.
     balance_due: Mutex<Instant>,
     /// The leases that this node held at the last pass, and whether their arrival has put off the next moves for balance.
@@ -169,7 +167,7 @@ impl ReplicateQueue {
             stored_wishes: Mutex::default(),
             hot: Mutex::default(),
             halved: AtomicU64::new(0),
-            merges: Mutex::new((Instant::now(), BTreeMap::new())),
+            merges: Mutex::new(MergeSchedule::new(options.merge_look, Instant::now())),
             balance_due: Mutex::new(Instant::now()),
             arrivals: Mutex::default(),
             rng,
@@ -377,29 +375,25 @@ impl ReplicateQueue {
     /// A range that had better be one with its left neighbour.
     fn next_merge(&self, ranges: &[Arc<RangeDescriptor>], nodes: &[Candidate]) -> Option<RangeId> {
         let (now, wishes) = (Instant::now(), self.wishes.lock().clone());
-        let mut merges = self.merges.lock();
-        let (due, asked) = &mut *merges;
         // Who is gone for good stays on the list. A merge asks all members of its ranges anyway.
         let is_well = |node: &Candidate| node.health == Health::Dead || node.health == Health::Live && node.duty == Duty::Serving;
-        if now < *due || !self.registry.version().allows(Version::NEGOTIATED) || !nodes.iter().all(is_well) {
+        if !self.registry.version().allows(Version::NEGOTIATED) || !nodes.iter().all(is_well) {
             return None;
         }
-        asked.retain(|_, again| now < *again);
         let stands = |range: &RangeDescriptor| range.replicas.iter().all(|replica| replica.role.stands());
         let may = |range: &RangeDescriptor| stands(range) && !wishes.wants_border(&range.span.start);
-        let wants = |range: &&Arc<RangeDescriptor>| !asked.contains_key(&range.id) && may(range) && self.admin.wants_merge(range.id);
-        *due = now + self.options.merge_look;
-        ranges.iter().find(wants).map(|range| range.id)
+        let candidates = ranges.iter().filter(|range| may(range)).map(|range| range.id);
+        self.merges.lock().next(now, candidates, |range| self.admin.wants_merge(range))
     }
 
     async fn merge(&self, range: RangeId) {
         match tokio::time::timeout(self.options.step_deadline, self.admin.merge(range)).await {
             Ok(Ok(true)) => return tracing::info!(%range, "a small and quiet range was merged into its neighbour"),
-            Ok(Ok(false)) => {}
+            Ok(Ok(false)) => return self.merges.lock().declined(range, Instant::now()),
             Ok(Err(error)) => tracing::info!(%range, %error, "a small and quiet range could not be merged yet"),
             Err(_) => tracing::info!(%range, "merging a range takes too long"),
         }
-        self.merges.lock().1.insert(range, Instant::now() + self.options.merge_look * MERGE_AGAIN);
+        self.merges.lock().failed(range, Instant::now());
     }
 
     /// What this pass may do. Moves for balance wait until heartbeats have carried the effect of the last ones.
