@@ -1,18 +1,18 @@
-//! Wide columns that only pass through a sort or an offset are read after the `LIMIT`, by primary key.
+//! Wide columns that no sort key or filter needs are read after the `LIMIT`, by primary key.
 //!
 //! ```text
-//!   SELECT * FROM documents ORDER BY state LIMIT 10
-//!     → the first ten (id, state), then their bodies
+//!   SELECT id, left(body, 100) FROM documents ORDER BY state LIMIT 10
+//!     → the first ten (id, state), then their bodies, then the expression
 //! ```
 //! Both reads are of the statement's snapshot, so the lookup finds exactly the row that the scan has seen.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 
 use crate::catalog::descriptor::TableDescriptor;
 use crate::catalog::large_values;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::plan::expr::Expr;
-use crate::plan::logical::{has_subquery, substitute, volatile};
+use crate::plan::logical::{any, has_subquery, substitute, volatile};
 use crate::plan::node::{Derived, Extent, IndexRange, JoinKind, Node, OutputColumn, Plan, Scan};
 use crate::types::{DataType, Datum};
 
@@ -21,19 +21,14 @@ const WIDE_BYTES: u32 = 512;
 /// The scan must read so many times the rows that are looked up.
 const ROWS_READ_MIN: f64 = 2.0;
 
-/// Where an output column is once the wide ones are left out.
-#[derive(Clone, Copy)]
-enum Slot {
-    At(usize),
-    /// The id of a wide column.
-    Late(u32),
-}
+/// In a slot, the ordinal of a wide column is this plus its id.
+const LATE: usize = usize::MAX / 2;
 
 /// A plan without the wide columns.
 struct Narrow {
     plan: Plan,
-    /// One for each column of the original plan.
-    slots: Vec<Slot>,
+    /// Each column of the original plan, as an expression over this plan's columns and the wide ones.
+    slots: Vec<Expr>,
     /// The ordinals of the primary key.
     key: Vec<usize>,
 }
@@ -133,17 +128,38 @@ fn column(columns: &[OutputColumn], ordinal: usize) -> Expr {
     Expr::Column { ordinal, ty: columns[ordinal].ty }
 }
 
-/// An expression over the narrow row.
-fn moved(expr: &Expr, slots: &[Slot], columns: &[OutputColumn]) -> Result<Expr, Obstacle> {
-    let (mut expr, obstacle) = (expr.clone(), Cell::new(is_opaque(expr).then_some(Obstacle::Unsupported)));
-    substitute(&mut expr, &|ordinal| match slots[ordinal] {
-        Slot::At(at) => Some(column(columns, at)),
-        Slot::Late(id) => {
-            obstacle.set(obstacle.take().or(Some(Obstacle::Needs(id))));
-            None
+/// The id of the wide column that an ordinal in a slot stands for.
+fn late_id(ordinal: usize) -> Option<u32> {
+    u32::try_from(ordinal.checked_sub(LATE)?).ok()
+}
+
+/// A wide column that a slot needs.
+fn wide_in(slot: &Expr) -> Option<u32> {
+    let found = Cell::new(None);
+    any(slot, &|part| matches!(part, Expr::Column { ordinal, .. } if late_id(*ordinal).inspect(|id| found.set(Some(*id))).is_some()));
+    found.get()
+}
+
+/// The slot of an expression over the original row.
+fn slot_of(expr: &Expr, slots: &[Expr]) -> Result<Expr, Obstacle> {
+    if is_opaque(expr) {
+        return Err(Obstacle::Unsupported);
+    }
+    let (mut slot, nested) = (expr.clone(), Cell::new(None));
+    substitute(&mut slot, &|ordinal| {
+        // A postponed expression is not copied into another, which might evaluate it many times.
+        if !matches!(expr, Expr::Column { .. }) && !matches!(slots[ordinal], Expr::Column { .. }) {
+            nested.set(wide_in(&slots[ordinal]));
         }
+        Some(slots[ordinal].clone())
     });
-    obstacle.into_inner().map_or(Ok(expr), Err)
+    nested.get().map_or(Ok(slot), |id| Err(Obstacle::Needs(id)))
+}
+
+/// An expression over the narrow row.
+fn moved(expr: &Expr, slots: &[Expr]) -> Result<Expr, Obstacle> {
+    let slot = slot_of(expr, slots)?;
+    wide_in(&slot).map_or(Ok(slot), |id| Err(Obstacle::Needs(id)))
 }
 
 fn narrow(plan: &Plan, wide: &[u32], table: &TableDescriptor) -> Result<Narrow, Obstacle> {
@@ -157,11 +173,11 @@ fn narrow(plan: &Plan, wide: &[u32], table: &TableDescriptor) -> Result<Narrow, 
     };
     let (columns, input) = (input.columns.clone(), Box::new(input));
     let node = match &plan.node {
-        Node::Filter { predicate, .. } => Node::Filter { input, predicate: moved(predicate, &slots, &columns)? },
+        Node::Filter { predicate, .. } => Node::Filter { input, predicate: moved(predicate, &slots)? },
         Node::Sort { keys, limit, .. } => {
             let mut keys = keys.clone();
             for key in &mut keys {
-                key.expr = moved(&key.expr, &slots, &columns)?;
+                key.expr = moved(&key.expr, &slots)?;
             }
             Node::Sort { input, keys, limit: limit.clone() }
         }
@@ -174,7 +190,7 @@ fn narrow_scan(plan: &Plan, wide: &[u32], table: &TableDescriptor) -> Result<Nar
     let Node::Scan(scan) = &plan.node else { return Err(Obstacle::Unsupported) };
     let (mut ids, mut columns, mut slots, mut key) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
     for (id, output) in scan.columns.iter().zip(&plan.columns) {
-        slots.push(if wide.contains(id) { Slot::Late(*id) } else { Slot::At(ids.len()) });
+        slots.push(Expr::Column { ordinal: if wide.contains(id) { LATE + *id as usize } else { ids.len() }, ty: output.ty });
         if !wide.contains(id) {
             ids.push(*id);
             columns.push(output.clone());
@@ -187,26 +203,30 @@ fn narrow_scan(plan: &Plan, wide: &[u32], table: &TableDescriptor) -> Result<Nar
             columns.push(output(table, part.column).ok_or(Obstacle::Unsupported)?);
         }
     }
-    let filter = scan.filter.as_ref().map(|filter| moved(filter, &slots, &columns)).transpose()?;
+    let filter = scan.filter.as_ref().map(|filter| moved(filter, &slots)).transpose()?;
     let node = Node::Scan(Box::new(Scan { columns: ids, filter, ..Scan::clone(scan) }));
     Ok(Narrow { plan: like(plan, node, columns), slots, key })
 }
 
 fn narrow_project(plan: &Plan, exprs: &[Expr], below: Narrow) -> Result<Narrow, Obstacle> {
-    let (mut kept, mut columns, mut slots) = (Vec::new(), Vec::new(), Vec::new());
+    let (kept, inputs) = (RefCell::new(Vec::new()), &below.plan.columns);
+    let keep = |expr: Expr, output: &OutputColumn| {
+        kept.borrow_mut().push((expr, output.clone()));
+        kept.borrow().len() - 1
+    };
+    let pass_on = |ordinal: usize| keep(column(inputs, ordinal), &inputs[ordinal]);
+    let mut slots = Vec::new();
     for (expr, output) in exprs.iter().zip(&plan.columns) {
-        match expr {
-            Expr::Column { ordinal, .. } if matches!(below.slots[*ordinal], Slot::Late(_)) => slots.push(below.slots[*ordinal]),
-            _ => {
-                slots.push(Slot::At(kept.len()));
-                kept.push(moved(expr, &below.slots, &below.plan.columns)?);
-                columns.push(output.clone());
-            }
+        let mut slot = slot_of(expr, &below.slots)?;
+        if wide_in(&slot).is_some() {
+            substitute(&mut slot, &|ordinal| inputs.get(ordinal).map(|input| Expr::Column { ordinal: pass_on(ordinal), ty: input.ty }));
+        } else {
+            slot = Expr::Column { ordinal: keep(slot, output), ty: output.ty };
         }
+        slots.push(slot);
     }
-    let key = (kept.len()..kept.len() + below.key.len()).collect();
-    kept.extend(below.key.iter().map(|at| column(&below.plan.columns, *at)));
-    columns.extend(below.key.iter().map(|at| below.plan.columns[*at].clone()));
+    let key = below.key.iter().copied().map(pass_on).collect();
+    let (kept, columns) = kept.into_inner().into_iter().unzip();
     Ok(Narrow { plan: like(plan, Node::Project { input: Box::new(below.plan), exprs: kept }, columns), slots, key })
 }
 
@@ -214,11 +234,9 @@ fn narrow_project(plan: &Plan, exprs: &[Expr], below: Narrow) -> Result<Narrow, 
 fn look_up(narrow: Narrow, scan: &Scan, table: &TableDescriptor, wide: Vec<u32>, wanted: &[OutputColumn]) -> Option<Plan> {
     let (left, mut columns) = (narrow.plan.columns.len(), narrow.plan.columns.clone());
     columns.extend(wide.iter().map(|id| output(table, *id)).collect::<Option<Vec<_>>>()?);
-    let ordinal = |slot: &Slot| match slot {
-        Slot::At(at) => Some(*at),
-        Slot::Late(id) => Some(left + wide.iter().position(|other| other == id)?),
-    };
-    let exprs = narrow.slots.iter().map(|slot| Some(column(&columns, ordinal(slot)?))).collect::<Option<_>>()?;
+    let looked_up = |ordinal: usize| Some(column(&columns, left + wide.iter().position(|id| Some(*id) == late_id(ordinal))?));
+    let mut exprs = narrow.slots;
+    exprs.iter_mut().for_each(|slot| substitute(slot, &looked_up));
     let lookup = Scan {
         table: scan.table.clone(),
         index: table.primary.id,
