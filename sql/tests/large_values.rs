@@ -147,6 +147,9 @@ fn a_large_value_is_read_after_sorting_limits_and_tests_for_null() {
             ("select id, doc from t order by state limit 1", "41 y"),
             ("select doc, upper(state) from t where views < 30 order by state, id limit 1", "y A"),
             ("select upper(doc) from t order by id limit 1 offset 3", "X"),
+            ("select left(doc, 5) || views, id from t order by state limit 1", "y0 41"),
+            ("select length(doc) + id, upper(state) s from t order by s, views limit 1", "42 A"),
+            ("select left(doc, 5) d from t order by d limit 1", "XX001"),
             ("select * from t order by id limit 1 offset 3", "4 new 0 x"),
             ("select count(*) from t where doc is null", "1"),
             ("select count(*) filter (where doc is not null), max(id) from t", "41 42"),
@@ -160,6 +163,108 @@ fn a_large_value_is_read_after_sorting_limits_and_tests_for_null() {
         ] {
             bench.expect(statement, answer).await;
         }
+    });
+}
+
+fn trigger_function(body: &str) -> String {
+    format!("create or replace function f() returns trigger language plpgsql as $f$ begin {body}; end $f$")
+}
+
+#[test]
+fn only_a_trigger_that_uses_a_large_value_reads_it() {
+    simulated(async {
+        let mut bench = Bench::new().await;
+        bench.lose_chunks().await;
+        let row = "before update or delete on t for each row";
+        for (trigger, body, answer) in [
+            (row, "new.views := old.views + 1; return new", "1"),
+            ("after update or delete on t for each row when (old.state = 'new')", "return null", "1"),
+            ("after update or delete on t", "return null", "1"),
+            (row, "perform length(old.doc); return old", "XX001"),
+            (row, "perform to_jsonb(old); return old", "XX001"),
+            ("after update or delete on t for each row when (old.doc <> '')", "return null", "XX001"),
+        ] {
+            bench.sql.run(&trigger_function(body)).await.unwrap();
+            bench.sql.all(&format!("create or replace trigger f {trigger} execute function f()")).await;
+            for statement in ["update t set views = 1 where id = 1 returning id", "delete from t where id + 0 = 1 returning id"] {
+                bench.sql.all("begin; update t set views = 0 where id = 4").await;
+                assert_eq!(bench.answer(statement).await, answer, "{trigger}: {body}: {statement}");
+                bench.sql.all("rollback").await;
+            }
+        }
+    });
+}
+
+#[test]
+fn a_row_keeps_the_large_value_that_its_trigger_ignores() {
+    let replaces_itself =
+        format!("execute $e${}$e$; return new", trigger_function("new.state := new.doc; return new").replace("$f$", "$g$"));
+    for (body, statements) in [
+        ("new.id := new.id + 10; return new", "update t set views = 1"),
+        ("return old", "update t set doc = 'lost'"),
+        ("return new", "begin; update t set views = 1; update t set views = 2; commit"),
+        (&replaces_itself, "update t set views = 1"),
+    ] {
+        let function = trigger_function(body);
+        simulated(async move {
+            let mut bench = Bench::new().await;
+            bench.sql.run(&function).await.unwrap();
+            bench.sql.all("create trigger f before update on t for each row execute function f()").await;
+            bench.expect_chunks(statements, 3).await;
+            bench.expect("select count(*) from t where doc = noise(id % 10, 10000) and state = 'new'", "3").await;
+        });
+    }
+}
+
+#[test]
+fn the_trigger_of_one_partition_gets_its_large_value() {
+    simulated(async {
+        let mut bench = Bench::new().await;
+        bench.sql.run(&trigger_function("new.views := length(new.doc); return new")).await.unwrap();
+        let parts = "create table p (like t) partition by list (id); create table p1 partition of p for values in (1); \
+            create table p2 partition of p default; insert into p table t";
+        bench.sql.all(&format!("{parts}; create trigger f before update on p1 for each row execute function f()")).await;
+        bench.sql.all("update p set views = 7").await;
+        bench.expect("select views, length(doc) from p where id < 3 order by id", "10000 10000 7 10000").await;
+    });
+}
+
+#[test]
+fn a_foreign_key_action_reads_only_the_large_values_that_it_needs() {
+    simulated(async {
+        let mut bench = Bench::new().await;
+        let key = "alter table t add foreign key (views) references o on delete cascade on update cascade";
+        bench.sql.all(&format!("create table o (v int primary key); insert into o values (0); {key}")).await;
+        bench.expect_chunks("create index i on t (views, md5(doc)); update o set v = 1", 3).await;
+        bench.expect_chunks("drop index i; update o set v = 2", 3).await;
+        bench.sql.run(&trigger_function("update t set doc = doc || 'x' where id = 2 and old.id = 1; return old")).await.unwrap();
+        bench.sql.all("begin; create trigger f before delete on t for each row execute function f()").await;
+        bench.expect("delete from o", "27000").await;
+        bench.sql.all("rollback").await;
+        bench.lose_chunks().await;
+        bench.expect("update o set v = 3 returning v", "3").await;
+        bench.expect_chunks("delete from o", 0).await;
+    });
+}
+
+/// Each statement is one batch by its rows, and several by their bytes.
+#[test]
+fn a_writer_that_splits_a_wide_batch_changes_each_row_once() {
+    simulated(async {
+        let mut bench = Bench::new().await;
+        let (doc, ids) = ("repeat(chr(64 + t.id + t.views), 1000000)", "generate_series(1, 12) g");
+        let upsert =
+            |id: &str| format!("insert into t select {id}, 's', 0, '' from {ids} on conflict (id) do update set views = t.views + 1");
+        bench.sql.all(&format!("truncate t; {}", upsert("g"))).await;
+        for statement in [
+            format!("update t set doc = {doc}, views = views + 1 from {ids}, (values (1), (2)) twice where id = g"),
+            format!("merge into t using {ids} on id = g when matched then update set doc = {doc}, views = views + 1"),
+            format!("{}, doc = {doc}", upsert("g")),
+        ] {
+            bench.sql.all(&format!("update t set doc = '', views = 0; {statement}; {statement}; {}", upsert("g"))).await;
+            bench.expect("select count(*) from t where views = 3 and doc = repeat(chr(65 + id), 1000000)", "12").await;
+        }
+        bench.expect(&upsert("g % 11 + 1"), "21000").await;
     });
 }
 

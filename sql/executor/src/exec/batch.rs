@@ -8,9 +8,14 @@ use crate::types::{Datum, limits};
 /// Bytes of a batch, about, at most.
 pub const BATCH_BYTES: usize = 256 * 1024;
 /// A batch of wide rows ends at about this many bytes, however few rows it has.
-const WIDE_BATCH_BYTES: usize = 4 << 20;
+pub(super) const WIDE_BATCH_BYTES: usize = 4 << 20;
 /// Of a batch with more rows, only every so many rows are measured.
 const MEASURED_ROWS: usize = 16;
+
+/// The bytes of the long values among these, about.
+pub(super) fn bytes_of(values: &[Datum]) -> usize {
+    values.iter().map(limits::estimated_bytes).sum()
+}
 
 /// Rows, flattened: `datums.len() == width * len`.
 #[derive(Clone, Debug, Default)]
@@ -51,7 +56,7 @@ impl RowBatch {
             return false;
         }
         let last = &self.datums[self.datums.len().saturating_sub(self.width)..];
-        last.iter().map(limits::estimated_bytes).sum::<usize>().saturating_mul(self.len) >= WIDE_BATCH_BYTES
+        bytes_of(last).saturating_mul(self.len) >= WIDE_BATCH_BYTES
     }
     /// A row.
     pub fn row(&self, index: usize) -> &[Datum] {
@@ -103,6 +108,12 @@ impl RowBatch {
         let len = count.min(self.len - first);
         RowBatch { width: self.width, len, datums: self.datums[first * self.width..][..len * self.width].to_vec() }
     }
+    /// Keeps the first `rows` rows, and returns the others if there are any.
+    pub(super) fn split_off(&mut self, rows: usize) -> Option<RowBatch> {
+        let len = self.len.checked_sub(rows).filter(|len| *len > 0)?;
+        self.len = rows;
+        Some(RowBatch { width: self.width, len, datums: self.datums.split_off(rows * self.width) })
+    }
     /// Drops the first `rows` rows.
     pub fn skip(&mut self, rows: usize) {
         let rows = rows.min(self.len);
@@ -123,5 +134,20 @@ impl RowBatch {
             kept
         });
         self.len = self.datums.len() / width;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::Jsonb;
+
+    #[test]
+    fn a_long_member_of_a_json_object_makes_a_batch_wide() {
+        let document = |bytes: usize| {
+            let members = vec![("a".into(), Jsonb::Null), ("body".into(), Jsonb::String("x".repeat(bytes).into()))];
+            RowBatch::of_row(&[Datum::Jsonb(Jsonb::Object(members).into())])
+        };
+        assert!(document(WIDE_BATCH_BYTES).is_wide() && !document(100).is_wide());
     }
 }

@@ -224,7 +224,8 @@ pub async fn project_part(
     Ok((out, Some(input)))
 }
 
-async fn project_until(
+/// As [`project`], but stops as soon as the output `is_enough`.
+pub(super) async fn project_until(
     exprs: &[&Expr],
     suspending: bool,
     input: &RowBatch,

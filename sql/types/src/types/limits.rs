@@ -227,18 +227,25 @@ pub fn estimated_bytes(value: &Datum) -> usize {
         Datum::Bytea(bytes) => bytes.len(),
         Datum::Array(array) => array.elements.len().saturating_mul(size_of::<Datum>() + array.elements.first().map_or(0, estimated_bytes)),
         Datum::Record(fields) => fields.iter().map(estimated_bytes).sum(),
-        Datum::Jsonb(json) => estimated_json_bytes(json),
+        Datum::Jsonb(json) => estimated_json_bytes(json, ESTIMATED_OBJECT_DEPTH),
+        Datum::Other(other) => other.size(),
         _ => 0,
     }
 }
 
-fn estimated_json_bytes(mut json: &Jsonb) -> usize {
+/// The members of objects that are nested deeper count without their values.
+const ESTIMATED_OBJECT_DEPTH: u32 = 8;
+
+fn estimated_json_bytes(mut json: &Jsonb, depth: u32) -> usize {
     let mut count = 1usize;
     loop {
         let (length, first) = match json {
             Jsonb::Array(elements) => (elements.len(), elements.first()),
             // Members differ more than elements do.
-            Jsonb::Object(pairs) => return count.saturating_mul(pairs.len() * 2 * size_of::<Jsonb>()),
+            Jsonb::Object(pairs) => {
+                let values = pairs.iter().take_while(|_| depth > 0).map(|(_, value)| estimated_json_bytes(value, depth - 1));
+                return count.saturating_mul(values.fold(pairs.len() * 2 * size_of::<Jsonb>(), usize::saturating_add));
+            }
             Jsonb::String(text) => return count.saturating_mul(size_of::<Jsonb>() + text.len()),
             _ => (0, None),
         };

@@ -313,17 +313,17 @@ pub async fn backfill_chunk(
 ) -> Result<Option<Span>> {
     let filling = Filling::new(table, index)?;
     let lock = Locking { strength: LockStrength::Share, wait: cx.lock_wait(LockWait::Block(None)) };
-    let (rows, rest) = match chunk {
+    let (entries, rest) = match chunk {
         Chunk::Stretch(span) => {
             let limit = if filling.layout().terms.is_empty() { BACKFILL_ROWS.get() } else { INVERTED_BACKFILL_ROWS.get() };
-            first_rows(&filling.writer, span, limit, lock, cx).await?
+            let (rows, rest) = first_rows(&filling.writer, span, limit, lock, cx).await?;
+            (entries_of(&filling, &rows, checks, cx).await?, rest)
         }
         Chunk::Rows(keys) => {
             let got = lock_keys(&keys, lock, cx).await?;
-            (decode_rows(&filling.writer, &keys, got, cx).await?, None)
+            (entries_of_answers(&filling, &keys, &got, checks, cx).await?, None)
         }
     };
-    let entries = entries_of(&filling, &rows, checks, cx).await?;
     write_missing(&filling, entries, cx).await.map(|()| rest)
 }
 
@@ -343,8 +343,7 @@ pub async fn try_backfill_rows(
     if let Some(busy) = first_busy(keys, &got) {
         return Ok(Some(busy));
     }
-    let rows = decode_rows(&filling.writer, keys, got, cx).await?;
-    let entries = entries_of(&filling, &rows, checks, cx).await?;
+    let entries = entries_of_answers(&filling, keys, &got, checks, cx).await?;
     let unique = unique_keys(&entries);
     let got = lock_keys(&unique, Locking { strength: LockStrength::Update, wait: LockWait::SkipLocked }, cx).await?;
     if let Some(busy) = first_busy(&unique, &got) {
@@ -364,16 +363,35 @@ async fn decode_rows(writer: &TableWriter, keys: &[Key], mut got: Vec<Got>, cx: 
     values.map(|(key, value)| writer.decode(key, &value)).collect()
 }
 
-/// Rows with their entries in the new index.
+/// For each row, the values of its key in the new index if that is unique, and its entries.
 type IndexedRows = Vec<(Vec<Datum>, Vec<Entry>)>;
+
+/// [`entries_of`] the rows that a locking read of `keys` has found. It loads their large values a page at a time.
+async fn entries_of_answers(
+    filling: &Filling<'_>,
+    mut keys: &[Key],
+    mut got: &[Got],
+    checks: &RowChecks,
+    cx: &mut ExecContext<'_>,
+) -> Result<IndexedRows> {
+    let mut entries = Vec::with_capacity(keys.len());
+    while !got.is_empty() {
+        let count = cx.answers_that_fit(keys, got, &filling.writer.reader)?;
+        let rows = decode_rows(&filling.writer, &keys[..count], got[..count].to_vec(), cx).await?;
+        entries.extend(entries_of(filling, &rows, checks, cx).await?);
+        (keys, got) = (&keys[count..], &got[count..]);
+    }
+    Ok(entries)
+}
 
 async fn entries_of(filling: &Filling<'_>, rows: &[Vec<Datum>], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<IndexedRows> {
     let (mut entries, calls) = (Vec::with_capacity(rows.len()), computes_with_calls(checks));
+    let unique_columns: Vec<u32> = filling.index.keys.iter().filter(|_| filling.layout().unique).map(|k| k.column).collect();
     for row in rows {
         let Some(row) = filling.indexed_row(row, checks, calls, cx).await? else { continue };
         let mut of_row = Vec::with_capacity(1);
         filling.writer.put_entries(filling.at, &row, true, &mut of_row)?;
-        entries.push((row.into_owned(), of_row));
+        entries.push((fk::values_of(filling.table, &unique_columns, &row), of_row));
         // Terms of long texts take their time.
         cx.cancel.go_on().await?;
     }
@@ -388,16 +406,13 @@ fn unique_keys(entries: &IndexedRows) -> Vec<Key> {
 async fn write_missing(filling: &Filling<'_>, entries: IndexedRows, cx: &mut ExecContext<'_>) -> Result<()> {
     let mut known = UniqueKeys::default();
     filling.writer.learn(unique_keys(&entries), &mut known, cx).await?;
-    for (row, of_row) in entries {
+    for (values, of_row) in entries {
         for entry in of_row {
             if entry.unique {
                 match known.get(&entry.key) {
                     // Written already by the writer of the row: the value names the primary key, so equal values mean the same row.
                     Some(Some(value)) if *value == entry.value => continue,
-                    Some(Some(_)) => {
-                        let columns: Vec<u32> = filling.index.keys.iter().map(|k| k.column).collect();
-                        return Err(filling.duplicated(&fk::values_of(filling.table, &columns, &row), cx));
-                    }
+                    Some(Some(_)) => return Err(filling.duplicated(&values, cx)),
                     _ => {}
                 }
                 known.insert(entry.key.clone(), Some(entry.value.clone()));

@@ -1,15 +1,17 @@
 //! ON CONFLICT: finds and locks the rows that are in the way of new ones.
 
 use bytes::Bytes;
+use meridian_storage::row::has_references;
 use meridian_txn::api::LockStrength;
 use rustc_hash::FxHashMap;
 
-use super::key_locks::KeyLocks;
+use super::key_locks::{KeyLocks, StoredRows};
 use super::merge::fill;
 use super::writer::{Entry, TableWriter, UniqueKeys};
 use crate::catalog::descriptor::IndexDescriptor;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::context::{ExecContext, table_of};
+use crate::exec::large_values::PAGE_BYTES;
 use crate::exec::{fk, subquery};
 use crate::plan::node::{ConflictUpdate, Insert, OnConflict};
 use crate::types::Datum;
@@ -23,7 +25,7 @@ pub(super) struct Upsert<'a> {
 
 /// The unique keys of some proposed rows, locked.
 pub(super) struct Locked {
-    /// The index entries of each row.
+    /// The index entries of each row, or only of the first ones if the rows in their way are wide.
     pub entries: Vec<Vec<Entry>>,
     pub known: UniqueKeys,
     /// The rows that had keys of the arbiters, by those keys.
@@ -92,8 +94,32 @@ impl<'a> Upsert<'a> {
             Some(update) => (self.lock_strength(update)?, &conflict.arbiters[..]),
             None => (LockStrength::NoKeyUpdate, &[][..]),
         };
-        let existing = KeyLocks { writer, strength, arbiters }.take(keys, &mut known, cx).await?;
+        let stored = KeyLocks { writer, strength, arbiters }.take(keys, &mut known, cx).await?;
+        let mut rows = self.first_page(&mut entries, stored, cx)?;
+        cx.load_rows(&mut rows, &writer.reader, true).await?;
+        let existing = rows.into_iter().map(|(asked, key, row)| Ok((asked, writer.decode(&key, &row)?))).collect::<Result<_>>()?;
         Ok(Locked { entries, known, existing })
+    }
+
+    /// Keeps as many proposed rows as have one page of large values in their way. Returns the rows in their way.
+    fn first_page(
+        &self,
+        entries: &mut Vec<Vec<Entry>>,
+        mut stored: StoredRows,
+        cx: &ExecContext<'_>,
+    ) -> Result<Vec<(Bytes, Bytes, Bytes)>> {
+        let (mut rows, mut count, mut bytes) = (Vec::with_capacity(stored.len()), 0, 0);
+        while count < entries.len() && bytes < PAGE_BYTES {
+            for (asked, (key, row)) in entries[count].iter().filter_map(|entry| stored.remove_entry(&entry.key)) {
+                if has_references(&row) {
+                    bytes += cx.bytes_to_load(&key, &row, &self.writer.reader.dependency())?;
+                }
+                rows.push((asked, key, row));
+            }
+            count += 1;
+        }
+        entries.truncate(count);
+        Ok(rows)
     }
 
     /// How strongly `DO UPDATE` locks a row: unless it sets a column of a unique key, other transactions may go on referring to the row.

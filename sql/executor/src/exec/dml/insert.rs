@@ -16,16 +16,20 @@ use super::key_locks::KeyLocks;
 use super::row_by_row::RowByRow;
 use super::writer::{Entry, TableWriter, UniqueKeys};
 use crate::error::{Result, SqlError};
-use crate::exec::batch::RowBatch;
+use crate::exec::batch::{RowBatch, WIDE_BATCH_BYTES, bytes_of};
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::copy::BulkWriter;
 use crate::exec::monitor::{TableAccess, count_written};
 use crate::exec::relational::basic::mismatch;
 use crate::exec::relational::cte;
+use crate::exec::spill::RowStore;
 use crate::exec::{Operator, fk, sequence, subquery, walk};
 use crate::plan::expr::Expr;
 use crate::plan::node::{Insert, Node, OnConflict, Plan};
 use crate::types::Datum;
+
+/// A source with more bytes is a bulk load, however few rows it has.
+const READ_AHEAD_BYTES: usize = 4 * WIDE_BATCH_BYTES;
 
 /// State of an `Insert`.
 pub struct InsertOperator {
@@ -44,6 +48,10 @@ struct State {
     /// Batches read ahead.
     ahead: VecDeque<RowBatch>,
     source_done: bool,
+    /// The rows of the source, if it had to be read completely.
+    drained: Option<Box<RowStore>>,
+    /// The rest of a batch in which ON CONFLICT has met wide rows, and how many of them to try next.
+    rest: Option<(RowBatch, usize)>,
     /// Leave uniqueness to the commit.
     blind: bool,
     /// Many rows: they are laid early.
@@ -79,12 +87,16 @@ impl InsertOperator {
         let table = table_of(&insert.table)?;
         let ordinals = source_ordinals(insert)?;
         let (ahead, touched) = (VecDeque::new(), ChangedKeys::default());
-        let mut state = State { writer, ordinals, ahead, source_done: false, blind: false, bulk: None, touched };
+        let mut state = State { writer, ordinals, ahead, source_done: false, drained: None, rest: None, blind: false, bulk: None, touched };
         if insert.conflict.is_none() && !self.row_by_row {
-            while !state.source_done && state.ahead.iter().map(|batch| batch.len).sum::<usize>() < BULK_LOAD_ROWS.get() {
+            let (mut rows, mut bytes) = (0, 0);
+            while !state.source_done && rows < BULK_LOAD_ROWS.get() && bytes < READ_AHEAD_BYTES {
                 match self.pull(insert, cx).await? {
                     None => state.source_done = true,
-                    Some(batch) => state.ahead.push_back(batch),
+                    Some(batch) => {
+                        (rows, bytes) = (rows + batch.len, bytes + bytes_of(&batch.datums));
+                        state.ahead.push_back(batch);
+                    }
                 }
             }
             // Only a statement of one batch: duplicates within a longer one would have to be remembered.
@@ -97,15 +109,23 @@ impl InsertOperator {
         }
         if insert.conflict.is_some() && fk::exclude::excludes(table) {
             // Rows are looked for among those that the statement has written: its source must not see them.
+            let rows = state.drained.insert(Box::new(RowStore::new(insert.source.columns.len(), &cx.memory, &cx.spill)));
             while let Some(batch) = self.pull(insert, cx).await? {
-                state.ahead.push_back(batch);
+                rows.push(batch)?;
             }
-            state.source_done = true;
+            rows.rewind()?;
         }
         Ok(state)
     }
 
     async fn next_source(&mut self, state: &mut State, insert: &Insert, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
+        if let Some((mut batch, count)) = state.rest.take() {
+            state.rest = batch.split_off(count).map(|rest| (rest, 2 * count));
+            return Ok(Some(batch));
+        }
+        if let Some(rows) = &mut state.drained {
+            return rows.take_next();
+        }
         if let Some(batch) = state.ahead.pop_front() {
             return Ok(Some(batch));
         }
@@ -158,7 +178,11 @@ impl Operator for InsertOperator {
         let written = match &insert.conflict {
             None if state.blind => state.insert_blind(insert, rows, cx)?,
             None => state.insert_checked(insert, rows, cx).await?,
-            Some(conflict) => state.insert_or(insert, conflict, rows, cx).await?,
+            Some(conflict) => {
+                let (written, done) = state.insert_or(insert, conflict, rows, cx).await?;
+                state.keep_rest(batch, done);
+                written
+            }
         };
         written.rows().try_for_each(|row| cx.state.written.record(&state.writer, row))?;
         fk::check_many_early(cx).await?;
@@ -279,6 +303,15 @@ pub(super) fn fill_row(row: &mut Vec<Datum>, width: usize, ordinals: &[usize], s
 }
 
 impl State {
+    /// Leaves the source rows after the first `done` to the next call.
+    fn keep_rest(&mut self, mut batch: RowBatch, done: usize) {
+        let Some(mut rest) = batch.split_off(done) else { return };
+        if let Some((later, _)) = &self.rest {
+            later.rows().for_each(|row| rest.push(row));
+        }
+        self.rest = Some((rest, done));
+    }
+
     /// Full rows from source rows, checked.
     fn rows(&self, insert: &Insert, batch: &RowBatch, cx: &mut ExecContext<'_>) -> Result<Vec<Vec<Datum>>> {
         let mut rows = full_rows(&self.ordinals, insert, batch)?;
@@ -322,21 +355,27 @@ impl State {
         Ok(written)
     }
 
-    /// ON CONFLICT: the keys of all rows are locked, and then the rows are taken one by one.
+    /// ON CONFLICT: the keys of all rows are locked, and then the rows are taken one by one. It stops early if they are wide, and returns how
+    /// many it has taken.
     async fn insert_or(
         &mut self,
         insert: &Insert,
         conflict: &OnConflict,
         mut rows: Vec<Vec<Datum>>,
         cx: &mut ExecContext<'_>,
-    ) -> Result<RowBatch> {
+    ) -> Result<(RowBatch, usize)> {
         let (writer, touched) = (&*self.writer, &mut self.touched);
         let upsert = Upsert { writer, insert, conflict };
         let mut locked = upsert.lock(&mut rows, cx).await?;
         touched.load(writer, locked.existing.values().map(Vec::as_slice), cx).await?;
         let width = writer.reader.width;
         let mut written = RowBatch::new(if returns_update_flag(insert) { 2 * width + 1 } else { width });
+        let (mut done, mut bytes) = (0, 0);
         for (mut row, entries) in rows.into_iter().zip(std::mem::take(&mut locked.entries)) {
+            if bytes >= WIDE_BATCH_BYTES {
+                break;
+            }
+            done += 1;
             let (update, old) = match upsert.met(&row, &entries, &locked, cx).await? {
                 Met::Nothing => {
                     touched.insert(writer.primary_key(&row)?);
@@ -363,9 +402,10 @@ impl State {
             touched.insert(key);
             touched.insert(writer.primary_key(&new)?);
             fk::note_update(&insert.table, &old, &new, cx)?;
+            bytes += bytes_of(&new);
             append_replaced(insert, &mut new, Some(old));
             written.push_owned(new);
         }
-        Ok(written)
+        Ok((written, done))
     }
 }

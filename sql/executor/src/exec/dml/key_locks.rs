@@ -11,7 +11,9 @@ use rustc_hash::FxHashMap;
 use super::writer::{TableWriter, UniqueKeys};
 use crate::error::Result;
 use crate::exec::context::{ExecContext, table_of};
-use crate::types::Datum;
+
+/// Primary keys and rows without their large values, by the key under which each was asked for.
+pub(super) type StoredRows = FxHashMap<Bytes, (Bytes, Bytes)>;
 
 /// How unique keys of one table are locked.
 pub(super) struct KeyLocks<'a> {
@@ -23,12 +25,7 @@ pub(super) struct KeyLocks<'a> {
 
 impl KeyLocks<'_> {
     /// Locks those of `keys` that `known` does not have yet, and adds their values to it. Answers the rows that have keys of the arbiters, by those keys.
-    pub async fn take(
-        &self,
-        mut keys: Vec<Bytes>,
-        known: &mut UniqueKeys,
-        cx: &mut ExecContext<'_>,
-    ) -> Result<FxHashMap<Bytes, Vec<Datum>>> {
+    pub async fn take(&self, mut keys: Vec<Bytes>, known: &mut UniqueKeys, cx: &mut ExecContext<'_>) -> Result<StoredRows> {
         keys.retain(|key| !known.contains_key(key));
         // In key order, so that two statements that want the same keys do not deadlock.
         keys.sort_unstable();
@@ -46,30 +43,20 @@ impl KeyLocks<'_> {
         Box::pin(self.take_several(keys, known, cx)).await
     }
 
-    async fn take_several(
-        &self,
-        keys: Vec<Bytes>,
-        known: &mut UniqueKeys,
-        cx: &mut ExecContext<'_>,
-    ) -> Result<FxHashMap<Bytes, Vec<Datum>>> {
+    async fn take_several(&self, keys: Vec<Bytes>, known: &mut UniqueKeys, cx: &mut ExecContext<'_>) -> Result<StoredRows> {
         let block = cx.lock_wait(LockWait::Block(None));
         let holds_entries = keys.iter().any(|key| !self.is_row(key) && !cx.txn.would_guess(key));
         let row_wait = if holds_entries { LockWait::SkipLocked } else { block };
         let mut new_locks: Vec<Bytes> = keys.iter().filter(|key| holds_entries && cx.txn.lock_strength(key).is_none()).cloned().collect();
         loop {
-            let mut got = cx.get(keys.iter().map(|key| self.get(key, if self.is_row(key) { row_wait } else { block })).collect()).await?;
+            let got = cx.get(keys.iter().map(|key| self.get(key, if self.is_row(key) { row_wait } else { block })).collect()).await?;
             let owners = self.owners(&keys, &got)?;
             new_locks.extend(owners.iter().map(|(_, row)| row).filter(|row| cx.txn.lock_strength(row).is_none()).cloned());
-            let mut owner_rows = cx.get(owners.iter().map(|(_, row)| self.get(row, row_wait)).collect()).await?;
+            let owner_rows = cx.get(owners.iter().map(|(_, row)| self.get(row, row_wait)).collect()).await?;
             if !got.iter().chain(&owner_rows).any(|got| *got == Got::Skipped) {
-                if self.is_arbiter(0) {
-                    cx.load_answers(&keys, &mut got, &self.writer.reader, true).await?;
-                }
-                let owner_keys: Vec<&Bytes> = owners.iter().map(|(_, row)| row).collect();
-                cx.load_answers(owner_keys, &mut owner_rows, &self.writer.reader, true).await?;
                 let found =
                     keys.iter().zip(&got).filter(|(key, _)| self.is_row(key) && self.is_arbiter(0)).map(|(key, got)| (key, key, got));
-                let rows = self.decode(found.chain(owners.iter().zip(&owner_rows).map(|((entry, row), got)| (entry, row, got))))?;
+                let rows = present(found.chain(owners.iter().zip(&owner_rows).map(|((entry, row), got)| (entry, row, got))));
                 known.extend(keys.into_iter().zip(got).map(|(key, got)| (key, if let Got::Value(value) = got { value } else { None })));
                 return Ok(rows);
             }
@@ -110,15 +97,10 @@ impl KeyLocks<'_> {
         }
         Ok(owners)
     }
+}
 
-    /// The rows that are there, by the key under which each was asked for. `found`: that key, the row's own, and the row.
-    fn decode<'k>(&self, found: impl Iterator<Item = (&'k Bytes, &'k Bytes, &'k Got)>) -> Result<FxHashMap<Bytes, Vec<Datum>>> {
-        let mut rows = FxHashMap::default();
-        for (asked, key, got) in found {
-            if let Got::Value(Some(value)) = got {
-                rows.insert(asked.clone(), self.writer.decode(key, value)?);
-            }
-        }
-        Ok(rows)
-    }
+/// The rows that are there. `found`: the key under which each was asked for, its own, and the row.
+fn present<'k>(found: impl Iterator<Item = (&'k Bytes, &'k Bytes, &'k Got)>) -> StoredRows {
+    let row = |got: &Got| if let Got::Value(row) = got { row.clone() } else { None };
+    found.filter_map(|(asked, key, got)| Some((asked.clone(), (key.clone(), row(got)?)))).collect()
 }

@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use bytes::Bytes;
 use meridian_txn::api::{Columns, Get, Got, KvError, LockStrength, LockWait, Locking, RetryCause};
 
 use super::changed_keys::ChangedKeys;
@@ -18,7 +19,7 @@ use super::writer::{Entry, TableWriter, UniqueKeys};
 use super::written_rows::WrittenRows;
 use crate::catalog::descriptor::TableDescriptor;
 use crate::error::{Result, SqlError, SqlState};
-use crate::exec::batch::RowBatch;
+use crate::exec::batch::{RowBatch, WIDE_BATCH_BYTES, bytes_of};
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::monitor::{TableAccess, count_written};
 use crate::exec::relational::basic::mismatch;
@@ -35,6 +36,8 @@ pub struct MergeOperator {
     changed: ChangedKeys,
     /// Source rows that are taken one at a time.
     waiting: VecDeque<RowBatch>,
+    /// The rest of a batch whose new rows were wide, with the position of each row's clause.
+    rest: Option<(RowBatch, Vec<Option<usize>>)>,
 }
 
 /// What is to be done with a row.
@@ -47,7 +50,7 @@ enum Change {
 impl MergeOperator {
     /// Over a source.
     pub fn new(source: Box<dyn Operator>) -> Self {
-        MergeOperator { source, by_row: RowByRow::default(), changed: ChangedKeys::default(), waiting: VecDeque::new() }
+        MergeOperator { source, by_row: RowByRow::default(), changed: ChangedKeys::default(), waiting: VecDeque::new(), rest: None }
     }
 
     async fn next_source(&mut self, merge: &Merge, singly: bool, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
@@ -58,6 +61,12 @@ impl MergeOperator {
             }
         }
         Ok(self.waiting.pop_front())
+    }
+
+    /// Leaves the rows from `first` on to the next call.
+    fn keep_rest(&mut self, merge: &Merge, batch: &RowBatch, chosen: &[Option<&MergeAction>], first: usize) {
+        let position = |action: &MergeAction| merge.clauses.iter().position(|clause| std::ptr::eq(&clause.action, action));
+        self.rest = Some((batch.part(first, batch.len), chosen[first..].iter().map(|action| action.and_then(position)).collect()));
     }
 }
 
@@ -148,6 +157,28 @@ fn changed_twice() -> SqlError {
 }
 
 impl Change {
+    fn written_bytes(&self) -> usize {
+        match self {
+            Change::Insert { row, .. } | Change::Update { new: row, .. } => bytes_of(row),
+            Change::Delete { .. } => 0,
+        }
+    }
+
+    /// Adds the unique keys to read and the locks to take before the change is applied.
+    fn prepare(&self, writer: &TableWriter, keys: &mut Vec<Bytes>, locks: &mut UpdateLocks) -> Result<()> {
+        match self {
+            Change::Insert { entries, .. } => keys.extend(entries.iter().filter(|e| e.unique).map(|e| e.key.clone())),
+            Change::Update { before, after, .. } => {
+                keys.extend(writer.keys_to_learn(before, after));
+                if writer.is_referenced() {
+                    locks.add(writer, before, after)?;
+                }
+            }
+            Change::Delete { entries, .. } => keys.extend(writer.keys_to_learn(entries, &[])),
+        }
+        Ok(())
+    }
+
     /// Writes the change. Returns the row that was written or deleted.
     fn apply(self, merge: &Merge, writer: &TableWriter, known: &mut UniqueKeys, cx: &mut ExecContext<'_>) -> Result<Vec<Datum>> {
         self.record(writer, &mut cx.state.written)?;
@@ -245,25 +276,26 @@ impl Operator for MergeOperator {
             return self.by_row.next(&mut *self.source, plan, cx).await;
         }
         let writer: Arc<TableWriter> = merge.derived.get(|| TableWriter::new(&merge.table))?;
-        let Some(batch) = self.next_source(merge, reads_sequences, cx).await? else { return Ok(None) };
+        let (rest, clauses) = self.rest.take().unzip();
+        let batch = if rest.is_some() { rest } else { self.next_source(merge, reads_sequences, cx).await? };
+        let Some(batch) = batch else { return Ok(None) };
         cx.cancel.go_on().await?;
         writer.prepare(cx).await?;
         fk::check_many_early(cx).await?;
-        let chosen = choose(merge, &writer, &batch, &mut self.changed, cx).await?;
-        let (mut changes, mut keys, mut locks) = (Vec::with_capacity(batch.len), Vec::new(), UpdateLocks::default());
-        for (row, action) in batch.rows().zip(chosen) {
-            let Some(action) = action else { continue };
-            let Some(change) = change(merge, &writer, action, row, cx).await? else { continue };
-            match &change {
-                Change::Insert { entries, .. } => keys.extend(entries.iter().filter(|e| e.unique).map(|e| e.key.clone())),
-                Change::Update { before, after, .. } => {
-                    keys.extend(writer.keys_to_learn(before, after));
-                    if writer.is_referenced() {
-                        locks.add(&writer, before, after)?;
-                    }
-                }
-                Change::Delete { entries, .. } => keys.extend(writer.keys_to_learn(entries, &[])),
+        let chosen = match clauses {
+            Some(clauses) => clauses.into_iter().map(|at| Some(&merge.clauses[at?].action)).collect(),
+            None => choose(merge, &writer, &batch, &mut self.changed, cx).await?,
+        };
+        let (mut changes, mut keys, mut locks, mut bytes) = (Vec::with_capacity(batch.len), Vec::new(), UpdateLocks::default(), 0);
+        for (at, row) in batch.rows().enumerate() {
+            if bytes >= WIDE_BATCH_BYTES {
+                self.keep_rest(merge, &batch, &chosen, at);
+                break;
             }
+            let Some(action) = chosen[at] else { continue };
+            let Some(change) = change(merge, &writer, action, row, cx).await? else { continue };
+            change.prepare(&writer, &mut keys, &mut locks)?;
+            bytes += change.written_bytes();
             changes.push((change, action, row));
         }
         locks.take(cx).await?;
@@ -288,6 +320,6 @@ impl Operator for MergeOperator {
     }
 
     fn exhausted(&self) -> bool {
-        !self.by_row.has_begun() && self.waiting.is_empty() && self.source.exhausted()
+        !self.by_row.has_begun() && self.waiting.is_empty() && self.rest.is_none() && self.source.exhausted()
     }
 }

@@ -209,18 +209,14 @@ pub(super) async fn must_be_unchanged(writer: &TableWriter, old: &[Datum], chang
         return Ok(());
     }
     let (key, primary) = (writer.primary_key(old)?, &writer.layouts[0]);
-    let mut own = cx.own_write(&key).await?;
-    if let Some(Some(row)) = &mut own {
-        cx.load_row(&key, row, &writer.reader, true).await?;
-    }
+    let Some(own) = cx.own_write(&key).await? else { return Ok(()) };
     let nested = cx.state.reentry.watch.and_then(|watch| cx.deferred.triggers.nested_changes.get(watch));
-    match own {
-        None => Ok(()),
-        Some(_) if nested.is_some_and(|nested| nested.rows.contains(&identity(&writer.relation, old))) => Err(already_modified(changed)),
-        // Both are encoded anew, since a stored row lacks the columns that were added later.
-        Some(Some(value)) if primary.value(&writer.decode(&key, &value)?) == primary.value(old) => Ok(()),
-        Some(_) => Err(already_modified(changed)),
-    }
+    let is_changed = nested.is_some_and(|nested| nested.rows.contains(&identity(&writer.relation, old)));
+    let Some(row) = own.filter(|_| !is_changed) else { return Err(already_modified(changed)) };
+    // Both are encoded anew, since a stored row lacks the columns that were added later.
+    let is_same = !cx.state.written.large.have_changed(&key, &row)?
+        && primary.value(&writer.decode_like(&key, row, old, cx).await?) == primary.value(old);
+    if is_same { Ok(()) } else { Err(already_modified(changed)) }
 }
 
 /// `27000` for a row that was to be `changed`.

@@ -7,7 +7,7 @@
 //! | calls a volatile function, or draws from a sequence that a trigger or RETURNING may look at | one row at a time |
 //! | otherwise, if it locks rows | completely before the first row is written (Q2) |
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use futures::future::BoxFuture;
 use smallvec::SmallVec;
@@ -24,6 +24,7 @@ use crate::catalog::trigger::TriggerEvent;
 use crate::error::Result;
 use crate::exec::batch::RowBatch;
 use crate::exec::context::{ExecContext, node_id, table_of};
+use crate::exec::large_values::Unused;
 use crate::exec::relational::basic::mismatch;
 use crate::exec::spill::RowStore;
 use crate::exec::{Operator, sequence, subquery, walk};
@@ -44,7 +45,18 @@ struct Running {
     wanted: u64,
     /// What DELETE finds index entries with.
     index_expressions: Arc<RowChecks>,
+    /// The columns whose large values the source does not load.
+    unused: Option<Arc<Unused>>,
+    /// The rest of a batch for which RETURNING was wide.
+    rest: Option<RowBatch>,
     is_done: bool,
+}
+
+/// What all executions of a plan share.
+struct Prepared {
+    writer: Arc<TableWriter>,
+    /// From the triggers of the first execution. [`RowWriter`] loads what the present ones need beyond it.
+    unused: OnceLock<Option<Arc<Unused>>>,
 }
 
 /// What all four nodes have.
@@ -136,8 +148,13 @@ fn target_lock(source: &Plan) -> Option<usize> {
 impl Running {
     async fn start(source: &mut dyn Operator, plan: &Plan, cx: &mut ExecContext<'_>) -> Result<Self> {
         let (parts, (relation, events)) = (Parts::of(plan)?, target_of(plan).ok_or_else(mismatch)?);
-        let table = if is_view(relation) { None } else { Some(parts.derived.get(|| TableWriter::new(relation))?) };
-        let writer = RowWriter::new(relation, table, &assigned_columns(plan), cx)?;
+        let prepare = || Ok(Prepared { writer: Arc::new(TableWriter::new(relation)?), unused: OnceLock::new() });
+        let prepared = if is_view(relation) { None } else { Some(parts.derived.get(prepare)?) };
+        let writer = RowWriter::new(relation, prepared.as_ref().map(|prepared| prepared.writer.clone()), &assigned_columns(plan), cx)?;
+        let unused = prepared.filter(|_| cx.state.writes_once).and_then(|prepared| {
+            let is_ignored = |column: &str| events.iter().all(|event| writer.triggers.ignore(column, None, *event, cx));
+            prepared.unused.get_or_init(|| Unused::of_row_writer(plan, is_ignored)).clone()
+        });
         for event in &events {
             writer.triggers.before_statement(*event, cx).await?;
         }
@@ -150,7 +167,7 @@ impl Running {
         let index_expressions =
             if matches!(plan.node, Node::Delete(_)) { delete::index_expressions(relation, cx)? } else { Arc::default() };
         let wanted = if interleaves { 1 } else { u64::MAX };
-        let mut running = Running { writer, events, drained: None, wanted, index_expressions, is_done: false };
+        let mut running = Running { writer, events, drained: None, wanted, index_expressions, unused, rest: None, is_done: false };
         if !interleaves && locks_rows(parts.source) {
             cx.state.reentry.is_draining = cx.state.writes_once;
             let drained = running.drain(source, plan, cx).await;
@@ -177,32 +194,46 @@ impl Running {
         let changes = matches!(plan.node, Node::Update(_) | Node::Delete(_)) && self.writer.table.is_some();
         let target = target_lock(input).filter(|_| changes).zip(self.events.first().copied());
         let around = (std::mem::replace(&mut cx.pace.wanted, self.wanted), std::mem::replace(&mut cx.state.reentry.target, target));
+        cx.state.written.large.unused = self.unused.clone();
         let batch = source.next(input, cx).await;
+        cx.state.written.large.unused = None;
         (cx.pace.wanted, cx.state.reentry.target) = around;
         batch
+    }
+
+    /// The next rows for [`Self::write`].
+    async fn next_rows(&mut self, source: &mut dyn Operator, plan: &Plan, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
+        if self.rest.is_some() {
+            return Ok(self.rest.take());
+        }
+        let Some(batch) = self.pull(source, plan, cx).await? else { return Ok(None) };
+        let Node::Insert(insert) = &plan.node else { return Ok(Some(batch)) };
+        let rows = new_rows(insert, &batch)?;
+        if insert.conflict.is_none() {
+            self.writer.lock_ahead(&rows.rows().collect::<Vec<_>>(), cx).await?;
+        }
+        Ok(Some(rows))
     }
 
     async fn next(&mut self, source: &mut dyn Operator, plan: &Plan, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
         if self.is_done {
             return Ok(None);
         }
-        let Some(mut batch) = self.pull(source, plan, cx).await? else {
+        let Some(mut batch) = self.next_rows(source, plan, cx).await? else {
             self.is_done = true;
             for event in self.events.iter().rev() {
                 self.writer.triggers.after_statement(*event, cx).await?;
             }
             return Ok(None);
         };
-        if let Node::Insert(insert) = &plan.node {
-            batch = new_rows(insert, &batch)?;
-            if insert.conflict.is_none() {
-                self.writer.lock_ahead(&batch.rows().collect::<Vec<_>>(), cx).await?;
-            }
-        }
         let returning = Parts::of(plan)?.returning;
         let suspends = walk::any_suspends(returning.iter().flatten().copied());
         let mut returned = RowBatch::new(returning.as_ref().map_or(0, Vec::len));
         for at in 0..batch.len {
+            if returned.is_wide() {
+                self.rest = batch.split_off(at);
+                break;
+            }
             cx.cancel.go_on().await?;
             let Some(row) = self.write(plan, batch.row(at), cx).await? else { continue };
             cx.state.affected += 1;

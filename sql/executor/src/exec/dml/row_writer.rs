@@ -3,6 +3,7 @@
 //! Code of users runs first: BEFORE triggers, policies, checks, index expressions. Only then are the unique keys read and the row's image compared (Q3),
 //! and nothing runs between that and the write.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -167,6 +168,19 @@ impl RowWriter {
         Ok(matches!(self.triggers.before_row(holder, event, Some(old), new, cx).await?, Verdict::Proceed(_)))
     }
 
+    /// Whether the row lacks a large value that the triggers of its `holder` read.
+    fn lacks_value_for(&self, holder: Option<&Holder>, event: TriggerEvent, row: &[Datum], cx: &ExecContext<'_>) -> bool {
+        let mut unloaded = self.table.iter().flat_map(|writer| writer.unloaded_columns(row, cx));
+        unloaded.any(|column| !self.triggers.ignore(&column.name, holder, event, cx))
+    }
+
+    /// Loads the large values that a row lacks, also into its `new` version, which is empty for a deletion.
+    async fn load_values(&self, old: &mut Cow<'_, [Datum]>, new: &mut [Datum], cx: &mut ExecContext<'_>) -> Result<()> {
+        let Some(writer) = self.table.as_ref().filter(|writer| !writer.unloaded_columns(old, cx).is_empty()) else { return Ok(()) };
+        must_be_unchanged(writer, old, if new.is_empty() { "deleted" } else { "updated" }, cx).await?;
+        writer.load_placeholders(old.to_mut(), new, cx).await
+    }
+
     /// Replaces the locked row `old`, and leaves `new` as it was written. `false`: a trigger has skipped it.
     pub async fn update(
         &mut self,
@@ -176,7 +190,10 @@ impl RowWriter {
         checks: &RowChecks,
         cx: &mut ExecContext<'_>,
     ) -> Result<bool> {
-        let source = self.triggers.holder(old.first(), cx)?;
+        let (source, old) = (self.triggers.holder(old.first(), cx)?, &mut Cow::Borrowed(old));
+        if self.lacks_value_for(source.as_deref(), Update, old, cx) {
+            Box::pin(self.load_values(old, new, cx)).await?;
+        }
         if !self.before_change(source.as_deref(), Update, old, Some(new), cx).await? {
             return Ok(false);
         }
@@ -186,6 +203,7 @@ impl RowWriter {
         let destination = self.destination(new, checks, cx).await?;
         match (source, destination) {
             (Some(source), Some(destination)) if source.relation.id != destination.relation.id => {
+                Box::pin(self.load_values(old, new, cx)).await?;
                 if !Box::pin(self.move_row([&source, &destination], old, new, by, checks, cx)).await? {
                     return Ok(false);
                 }
@@ -246,6 +264,11 @@ impl RowWriter {
         let Some(writer) = &self.table else { return Ok(()) };
         check_policies(UPDATE_POLICY, checks, new, cx).await?;
         check_with_calls(&self.relation, checks, new, cx).await?;
+        let old = &mut Cow::Borrowed(old);
+        // A row that moves takes its values along.
+        if cx.state.written.large.has_placeholders && writer.primary_key(old)? != writer.primary_key(new)? {
+            Box::pin(self.load_values(old, new, cx)).await?;
+        }
         let (before, after) = (writer.entries_with_calls(old, checks, cx).await?, writer.entries_with_calls(new, checks, cx).await?);
         must_be_unchanged(writer, old, "updated", cx).await?;
         lock_for_key_change(writer, &before, &after, cx).await?;
@@ -260,7 +283,10 @@ impl RowWriter {
 
     /// Deletes the locked row `old`. `false`: a trigger has skipped it.
     pub async fn delete(&mut self, old: &[Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<bool> {
-        let holder = self.triggers.holder(old.first(), cx)?;
+        let (holder, old) = (self.triggers.holder(old.first(), cx)?, &mut Cow::Borrowed(old));
+        if self.lacks_value_for(holder.as_deref(), Delete, old, cx) {
+            Box::pin(self.load_values(old, &mut [], cx)).await?;
+        }
         if !self.before_change(holder.as_deref(), Delete, old, None, cx).await? {
             return Ok(false);
         }
@@ -274,7 +300,10 @@ impl RowWriter {
 
     async fn remove(&self, old: &[Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
         let Some(writer) = &self.table else { return Ok(()) };
-        let entries = writer.entries_with_calls(old, checks, cx).await?;
+        let (entries, old) = (writer.entries_with_calls(old, checks, cx).await?, &mut Cow::Borrowed(old));
+        if writer.keeps_images(cx) {
+            Box::pin(self.load_values(old, &mut [], cx)).await?;
+        }
         must_be_unchanged(writer, old, "deleted", cx).await?;
         lock_for_key_change(writer, &entries, &[], cx).await?;
         let mut known = UniqueKeys::default();

@@ -35,6 +35,8 @@ pub struct UpdateOperator {
     row_by_row: bool,
     /// Source rows that wait for their turn then.
     waiting: VecDeque<RowBatch>,
+    /// The rest of a batch whose new values were wide. It has passed `changed`.
+    rest: Option<RowBatch>,
 }
 
 /// What follows from the statement alone.
@@ -143,6 +145,7 @@ impl UpdateOperator {
             changed: ChangedKeys::default(),
             row_by_row: sequence::is_used_in(update.returning.as_deref()),
             waiting: VecDeque::new(),
+            rest: None,
         }
     }
 
@@ -157,6 +160,29 @@ impl UpdateOperator {
         }
         Ok(self.waiting.pop_front())
     }
+
+    /// The next source rows to update, and the values of their assignments.
+    async fn next_rows(&mut self, update: &Update, writing: &Writing, cx: &mut ExecContext<'_>) -> Result<Option<(RowBatch, RowBatch)>> {
+        let (writer, is_rest) = (&writing.writer, self.rest.is_some());
+        cx.state.written.large.unused = writing.unused.clone().filter(|_| cx.state.writes_once);
+        let batch = if is_rest { Ok(self.rest.take()) } else { self.next_source(update, cx).await };
+        cx.state.written.large.unused = None;
+        let Some(mut batch) = batch? else { return Ok(None) };
+        cx.cancel.go_on().await?;
+        writer.prepare(cx).await?;
+        if !is_rest {
+            self.changed.remove_changed(writer, &mut batch, self.may_repeat, cx).await?;
+        }
+        let exprs: Vec<&Expr> = update.assignments.iter().map(|(_, e)| e).collect();
+        let mut values = subquery::project_until(&exprs, self.assignments_suspend, &batch, RowBatch::is_wide, cx).await?;
+        self.rest = batch.split_off(values.len);
+        // A subquery may have run a writing CTE since the rows were locked.
+        if let Some(keep) = not_yet_written(writer, writer.reader.width, &batch, cx)? {
+            batch.retain(&keep);
+            values.retain(&keep);
+        }
+        Ok(Some((batch, values)))
+    }
 }
 
 #[async_trait]
@@ -168,22 +194,8 @@ impl Operator for UpdateOperator {
         let Node::Update(update) = &plan.node else { return Err(mismatch()) };
         let writing = update.derived.get(|| Writing::new(update))?;
         let Writing { writer, ordinals, moves, .. } = &*writing;
-        cx.state.written.large.unused = writing.unused.clone().filter(|_| cx.state.writes_once);
-        let batch = self.next_source(update, cx).await;
-        cx.state.written.large.unused = None;
-        let Some(mut batch) = batch? else { return Ok(None) };
-        cx.cancel.go_on().await?;
-        writer.prepare(cx).await?;
-        let table = table_of(&update.table)?;
-        let width = table.columns.len();
-        self.changed.remove_changed(writer, &mut batch, self.may_repeat, cx).await?;
-        let exprs: Vec<&Expr> = update.assignments.iter().map(|(_, e)| e).collect();
-        let mut values = subquery::project(&exprs, self.assignments_suspend, &batch, cx).await?;
-        // A subquery may have run a writing CTE since the rows were locked.
-        if let Some(keep) = not_yet_written(writer, width, &batch, cx)? {
-            batch.retain(&keep);
-            values.retain(&keep);
-        }
+        let Some((batch, values)) = self.next_rows(update, &writing, cx).await? else { return Ok(None) };
+        let width = writer.reader.width;
         let mut changes = Vec::with_capacity(batch.len);
         let (mut moved, mut locks) = (Vec::new(), UpdateLocks::default());
         for (source, values) in batch.rows().zip(values.rows()) {
@@ -233,6 +245,6 @@ impl Operator for UpdateOperator {
     }
 
     fn exhausted(&self) -> bool {
-        !self.by_row.has_begun() && self.waiting.is_empty() && self.source.exhausted()
+        !self.by_row.has_begun() && self.waiting.is_empty() && self.rest.is_none() && self.source.exhausted()
     }
 }

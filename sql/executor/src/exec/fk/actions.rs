@@ -1,5 +1,6 @@
 //! ON DELETE and ON UPDATE: what happens to the children of parents that are gone or have another key.
 
+use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -19,6 +20,7 @@ use crate::exec::context::{ExecContext, table_of};
 use crate::exec::dml::reentry::refuse_if_batched;
 use crate::exec::dml::row_writer::{RowWriter, UpdatedBy};
 use crate::exec::dml::writer::TableWriter;
+use crate::exec::large_values::Unused;
 use crate::exec::scan::layout::IndexLayout;
 use crate::exec::trigger::TableInUse;
 use crate::exec::{subquery, value};
@@ -309,16 +311,47 @@ impl Children<'_> {
 
     /// Changes the rows that refer to `keys`; answers whether there are any.
     async fn change(&mut self, keys: &[Vec<Datum>], new: Option<&[Vec<Datum>]>, cx: &mut ExecContext<'_>) -> Result<bool> {
-        let Children { key, action, only, deletes, .. } = *self;
-        let rows = children::rows(key, keys, Some(LockStrength::Update), cx).await?;
+        let rows = children::rows_with_placeholders(self.key, keys, cx).await?;
         if rows.is_empty() {
             return Ok(false);
         }
+        let Some(table) = self.writer_if_values_needed(&rows, cx)? else {
+            return self.change_rows(rows, keys, new, cx).await.map(|()| true);
+        };
+        let mut rows = VecDeque::from(rows);
+        while !rows.is_empty() {
+            let page = Box::pin(table.take_loaded_page(&mut rows, cx)).await?;
+            self.change_rows(page, keys, new, cx).await?;
+        }
+        Ok(true)
+    }
+
+    /// The table's writer, if the action needs a large value that one of `rows` lacks.
+    fn writer_if_values_needed(&mut self, rows: &[Vec<Datum>], cx: &ExecContext<'_>) -> Result<Option<Arc<TableWriter>>> {
+        let Children { key, deletes, .. } = *self;
+        let ((writer, checks), child) = (self.writer(cx)?, table_of(&key.child)?);
+        let Some(table) = writer.table.clone().filter(|_| cx.state.written.large.has_placeholders) else { return Ok(None) };
+        let (event, assigned) = (if deletes { TriggerEvent::Delete } else { TriggerEvent::Update }, &key.descriptor()?.columns);
+        let needs_all =
+            if deletes { table.keeps_images(cx) } else { child.primary.keys.iter().any(|part| assigned.contains(&part.column)) };
+        let used = Unused::used_by_writer(child, checks);
+        let is_needed =
+            |column: &ColumnDescriptor| needs_all || used.contains(&column.id) || !writer.triggers.ignore(&column.name, None, event, cx);
+        Ok(rows.iter().flat_map(|row| table.unloaded_columns(row, cx)).any(is_needed).then_some(table))
+    }
+
+    async fn change_rows(
+        &mut self,
+        rows: Vec<Vec<Datum>>,
+        keys: &[Vec<Datum>],
+        new: Option<&[Vec<Datum>]>,
+        cx: &mut ExecContext<'_>,
+    ) -> Result<()> {
+        let Children { key, action, only, deletes, .. } = *self;
         let (writer, checks) = self.writer(cx)?;
         if let Some(table) = writer.table.as_ref().filter(|_| deletes && !key.child.triggers.may_fire(TriggerEvent::Delete)) {
             table.delete_rows(&rows.iter().map(Vec::as_slice).collect::<Vec<_>>(), checks, cx).await?;
-            rows.iter().try_for_each(|row| note_delete(&key.child, row, cx))?;
-            return Ok(true);
+            return rows.iter().try_for_each(|row| note_delete(&key.child, row, cx));
         }
         let replacement = match new {
             Some(new) if action == ReferentialAction::Cascade => to_child_types(key, new, cx)?,
@@ -336,7 +369,7 @@ impl Children<'_> {
                 writer.update(&row, &mut changed, UpdatedBy::Update, checks, cx).await?;
             }
         }
-        Ok(true)
+        Ok(())
     }
 }
 

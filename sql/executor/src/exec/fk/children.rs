@@ -16,6 +16,7 @@ use crate::catalog::locality::TableLocality;
 use crate::catalog::partition::lineage;
 use crate::error::Result;
 use crate::exec::context::{ExecContext, table_of};
+use crate::exec::large_values::Unused;
 use crate::exec::scan::ScanOperator;
 use crate::exec::scan::layout::{IndexLayout, KeyPart};
 use crate::exec::{Operator, value};
@@ -26,9 +27,10 @@ use crate::types::{DataType, Datum};
 /// Positions of those of `keys` (in child types) that some row of the child refers to, ascending.
 pub async fn referred(key: &ForeignKey, keys: &[Vec<Datum>], cx: &mut ExecContext<'_>) -> Result<Vec<usize>> {
     insist(key, cx)?;
-    let found = keys_referred_to(key, keys, cx).await?;
-    cx.txn.insist(false);
-    Ok(found)
+    let outer = std::mem::replace(&mut cx.state.written.large.unused, Unused::all(table_of(&key.child)?));
+    let found = keys_referred_to(key, keys, cx).await;
+    cx.state.written.large.unused = outer;
+    found.inspect(|_| cx.txn.insist(false))
 }
 
 /// Makes the commit check that no child has come where none was seen. Mostly that is not needed: a transaction that adds a child locks its parent, and so waits
@@ -141,7 +143,15 @@ pub async fn rows(key: &ForeignKey, keys: &[Vec<Datum>], lock: Option<LockStreng
     rows_by(key, &key.descriptor()?.columns, keys, lock, cx).await
 }
 
-/// The same by some of the foreign key's columns.
+/// The same for an action: locked, and with placeholders for their large values.
+pub(super) async fn rows_with_placeholders(key: &ForeignKey, keys: &[Vec<Datum>], cx: &mut ExecContext<'_>) -> Result<Vec<Vec<Datum>>> {
+    let outer = std::mem::replace(&mut cx.state.written.large.unused, Unused::all(table_of(&key.child)?));
+    let found = rows(key, keys, Some(LockStrength::Update), cx).await;
+    cx.state.written.large.unused = outer;
+    found
+}
+
+/// [`rows`] by some of the foreign key's columns.
 pub async fn rows_by(
     key: &ForeignKey,
     columns: &[u32],

@@ -4,7 +4,7 @@
 //!   chunks   a value as chunks, and back         load    puts the values that a reader wants into the rows that it has read
 //!   store    writes and deletes chunks           pages   the same for scans, also for those with a program
 //!   unused   the columns that a statement need not load                dropped   removes the chunks of dropped columns
-//!   exported the same as `load`, for change streams
+//!   exported the same as `load`, for change streams                   placeholders   loads values that a writer needs after all
 //! ```
 //! Chunks are written in the transaction of their row, so every snapshot has the chunks that its rows refer to, and no others.
 //!
@@ -18,6 +18,7 @@ mod dropped;
 mod exported;
 mod load;
 mod pages;
+mod placeholders;
 mod store;
 mod unused;
 
@@ -49,7 +50,8 @@ pub(crate) struct LargeValues {
     locked: FxHashMap<Key, References>,
     /// The columns that get placeholders: in a query, or while an UPDATE or DELETE reads its source.
     pub(in crate::exec) unused: Option<Arc<Unused>>,
-    has_placeholders: bool,
+    /// Any row has got one.
+    pub(in crate::exec) has_placeholders: bool,
     /// Reads leave the references in their rows. The reader loads the values later, a few at a time.
     pub(in crate::exec) defers: bool,
 }

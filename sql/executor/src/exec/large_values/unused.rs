@@ -12,7 +12,7 @@ use crate::catalog::large_values;
 use crate::catalog::names::columns_used;
 use crate::exec::walk;
 use crate::plan::expr::Expr;
-use crate::plan::node::{Delete, JoinKind, Node, Plan, Scan, Update};
+use crate::plan::node::{Delete, JoinKind, Node, Plan, RowChecks, Scan, Update};
 
 /// Columns, each with the storage of its table.
 #[derive(Debug)]
@@ -63,6 +63,48 @@ impl Unused {
 
     /// `ordinals`: the columns that are set. `touched`: for each kept index, whether its entries may change.
     pub fn of_update(update: &Update, ordinals: &[usize], touched: &[bool]) -> Option<Arc<Unused>> {
+        Self::of_assignments(update, ordinals, ordinals, touched)
+    }
+
+    /// For an UPDATE or DELETE that writes row by row. `is_ignored`: whether the triggers do without the column of this name.
+    pub fn of_row_writer(plan: &Plan, is_ignored: impl Fn(&str) -> bool) -> Option<Arc<Unused>> {
+        let (table, unused) = match &plan.node {
+            Node::Update(update) => {
+                let table = update.table.table()?;
+                let is_set = |at: &usize| update.assignments.iter().any(|(id, _)| *id == table.columns[*at].id);
+                let ordinals: Vec<usize> = (0..table.columns.len()).filter(is_set).collect();
+                // A trigger can change any indexed column, and undo any assignment.
+                (table, Self::of_assignments(update, &ordinals, &[], &vec![true; table.kept_indexes().count()])?)
+            }
+            Node::Delete(delete) => (delete.table.table()?, Self::of_delete(delete)?),
+            _ => return None,
+        };
+        let columns = unused.0.iter().filter_map(|(_, id)| table.column(*id));
+        Self::of_columns(table, columns.filter(|column| is_ignored(&column.name)).map(|column| column.id))
+    }
+
+    /// For a reader of keys.
+    pub fn all(table: &TableDescriptor) -> Option<Arc<Unused>> {
+        Self::of_columns(table, large_values::columns(table).into_iter())
+    }
+
+    /// The columns that the table's indexes, checks and generated columns read.
+    pub fn used_by_writer(table: &TableDescriptor, checks: &RowChecks) -> BTreeSet<u32> {
+        let used = table.kept_indexes().flat_map(|index| index_columns(table, index)).collect();
+        let mut flow = Flow { storage: table.storage_id, used, outer: BTreeSet::new() };
+        let exprs = checks.generated.iter().map(|(_, expr)| expr).chain(checks.predicates.iter().map(|(_, expr)| expr));
+        let exprs: Vec<&Expr> = exprs.chain(checks.checks.iter().map(|(_, expr)| expr)).collect();
+        flow.read(&exprs, &[&table.columns.iter().map(|column| Some(column.id)).collect()]);
+        flow.used
+    }
+
+    pub(super) fn of_columns(table: &TableDescriptor, ids: impl Iterator<Item = u32>) -> Option<Arc<Unused>> {
+        let columns: Vec<_> = ids.map(|id| (table.storage_id, id)).collect();
+        (!columns.is_empty()).then(|| Arc::new(Unused(columns)))
+    }
+
+    /// `replaced`: those of `ordinals` whose old values the new row cannot have.
+    fn of_assignments(update: &Update, ordinals: &[usize], replaced: &[usize], touched: &[bool]) -> Option<Arc<Unused>> {
         let table = update.table.table()?;
         // A row that moves takes its values along.
         if may_move(update, table, ordinals) {
@@ -76,7 +118,7 @@ impl Unused {
         Self::of(
             table,
             &update.source,
-            Computed { old, new, assigned: ordinals },
+            Computed { old, new, assigned: replaced },
             indexes.flat_map(|(index, _)| index_columns(table, index)).collect(),
         )
     }
@@ -105,7 +147,7 @@ impl Unused {
             let is_in_place = |id: u32| table.columns.iter().zip(&row).any(|(column, origin)| column.id == id && *origin == Some(id));
             columns.retain(|id| is_in_place(*id) && !flow.used.contains(id));
         }
-        (!columns.is_empty()).then(|| Arc::new(Unused(columns.into_iter().map(|id| (table.storage_id, id)).collect())))
+        Self::of_columns(table, columns.into_iter())
     }
 }
 

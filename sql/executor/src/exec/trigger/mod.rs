@@ -11,10 +11,12 @@
 //!   table        the triggers of the table that a statement writes: BEFORE, INSTEAD OF, and queueing
 //!   queue        AFTER events, and deferred ones
 //!   transition   OLD TABLE and NEW TABLE
+//!   ignored_columns   the columns that no trigger reads
 //!   builtin      the trigger functions of pg_catalog
 //! ```
 
 mod builtin;
+mod ignored_columns;
 mod queue;
 mod row_log;
 mod table;
@@ -28,9 +30,11 @@ pub(crate) use table::{Holder, TableTriggers, Verdict};
 pub(crate) use transition::transition_batch;
 
 use super::context::ExecContext;
+use super::large_values::is_placeholder;
 use super::routine::{TriggerCall, call_trigger};
 use super::subquery::eval_suspending;
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
+use crate::catalog::routine::Routine;
 use crate::catalog::trigger::{BuiltinTrigger, Trigger, TriggerEvent, TriggerTiming, row_columns};
 use crate::error::Result;
 use crate::types::Datum;
@@ -75,6 +79,7 @@ pub struct TransactionTriggers {
     /// Those of the innermost running trigger.
     transition: TransitionTables,
     deferred: imbl::Vector<Arc<DeferredEvents>>,
+    pinned_function: Option<Arc<Routine>>,
 }
 
 /// A table that a running statement writes.
@@ -92,6 +97,12 @@ impl std::fmt::Debug for TransactionTriggers {
 }
 
 impl TransactionTriggers {
+    /// The definition that the present trigger call must run, also if it has been replaced: the rows lack large values that this one ignores.
+    #[doc(hidden)]
+    pub fn take_pinned_function(&mut self) -> Option<Arc<Routine>> {
+        self.pinned_function.take()
+    }
+
     /// Whether a running statement writes the relation.
     pub fn is_in_use(&self, relation: Oid) -> bool {
         self.in_use.iter().any(|used| used.table == relation)
@@ -172,6 +183,11 @@ impl Firing<'_> {
         Ok(matches!(eval_suspending(&condition, &both, cx).await?, Datum::Bool(true)))
     }
 
+    fn has_placeholder(&self) -> bool {
+        let mut values = self.old.into_iter().chain(self.new).flat_map(|row| row.iter().zip(row_columns(self.relation)));
+        values.any(|(value, column)| is_placeholder(value, column.ty))
+    }
+
     /// Calls the trigger function, and returns its row. `assigned`: the columns that an UPDATE sets.
     async fn call(&self, assigned: &[String], transition: TransitionTables, cx: &mut ExecContext<'_>) -> Result<Option<Vec<Datum>>> {
         if let Some(function) = BuiltinTrigger::of(self.trigger.function) {
@@ -190,6 +206,8 @@ impl Firing<'_> {
         };
         let around = (cx.deferred.triggers.depth, std::mem::replace(&mut cx.deferred.triggers.transition, transition));
         cx.deferred.triggers.depth += 1;
+        let is_pinned = cx.state.written.large.has_placeholders && self.has_placeholder();
+        cx.deferred.triggers.pinned_function = is_pinned.then(|| cx.catalog.routine(call.function).cloned()).flatten();
         let returned = call_trigger(&call, cx).await;
         (cx.deferred.triggers.depth, cx.deferred.triggers.transition) = around;
         returned

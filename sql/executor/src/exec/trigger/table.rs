@@ -3,10 +3,11 @@
 //! Statement triggers are those of the relation that the statement names. Row triggers are those of the relation that holds the row, which may be a
 //! partition or an inheritance child. Rows come and go with all columns of the table, hidden ones included.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use rustc_hash::FxHashMap;
 
+use super::ignored_columns::ignored_columns;
 use super::transition::{self, TransitionTables};
 use super::{Firing, queue};
 use crate::catalog::descriptor::{Oid, RelationDescriptor, TableDescriptor};
@@ -37,6 +38,8 @@ pub(crate) struct Holder {
     virtual_columns: Vec<usize>,
     /// For each trigger, whether its `UPDATE OF` list lets the statement fire it.
     is_concerned: Vec<bool>,
+    /// For each event, the columns that its triggers do not read.
+    ignored: [OnceLock<Vec<String>>; TriggerEvent::ALL.len()],
 }
 
 /// What BEFORE or INSTEAD OF triggers made of a row.
@@ -59,7 +62,7 @@ impl Holder {
         let is_updated = |name: &String| assigned.contains(name) || is_recomputed(stored, name, assigned, recomputes_all);
         let is_concerned = relation.triggers.list.iter().map(|t| t.columns.is_empty() || t.columns.iter().any(is_updated)).collect();
         let virtual_columns = (0..stored.columns.len()).filter(|at| stored.columns[*at].is_virtual).collect();
-        Ok(Arc::new(Holder { relation, positions, virtual_columns, is_concerned }))
+        Ok(Arc::new(Holder { relation, positions, virtual_columns, is_concerned, ignored: Default::default() }))
     }
 
     fn triggers(&self, timing: TriggerTiming, event: TriggerEvent, for_each_row: bool) -> impl Iterator<Item = &Trigger> + Send {
@@ -73,6 +76,10 @@ impl Holder {
     /// Whether it has a BEFORE ROW trigger for the event.
     pub fn has_before_row(&self, event: TriggerEvent) -> bool {
         self.triggers(TriggerTiming::Before, event, true).next().is_some()
+    }
+
+    fn ignores(&self, column: &str, event: TriggerEvent, cx: &ExecContext<'_>) -> bool {
+        self.ignored[event as usize].get_or_init(|| ignored_columns(&self.relation, event, &cx.catalog)).iter().any(|name| name == column)
     }
 
     fn visible(&self, row: &[Datum]) -> Vec<Datum> {
@@ -119,6 +126,11 @@ impl TableTriggers {
             None => Some(holder(table.id)?),
         };
         Ok(TableTriggers { table: table.clone(), assigned, named, only, partitions: FxHashMap::default() })
+    }
+
+    /// Whether the triggers of the named relation, and those of a row's `holder`, do not read a column.
+    pub fn ignore(&self, column: &str, holder: Option<&Holder>, event: TriggerEvent, cx: &ExecContext<'_>) -> bool {
+        [&*self.named].into_iter().chain(holder.or(self.only.as_deref())).all(|holder| holder.ignores(column, event, cx))
     }
 
     /// Whether the triggers of a row depend on the number of its partition.

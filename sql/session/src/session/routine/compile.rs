@@ -66,6 +66,8 @@ type Key = (Oid, Vec<DataType>, Vec<(String, DataType, i32)>, Option<Arc<str>>);
 pub(super) struct Compiled {
     key: Key,
     catalog_version: u64,
+    /// A trigger may run an older definition than the catalog has.
+    routine: Arc<Routine>,
     /// What errors call it.
     pub name: Arc<str>,
     pub code: Arc<Code>,
@@ -80,10 +82,10 @@ pub(super) struct Cache {
 }
 
 impl Cache {
-    fn take(&mut self, key: &Key, catalog_version: u64) -> Option<Compiled> {
+    fn take(&mut self, key: &Key, routine: &Arc<Routine>, catalog_version: u64) -> Option<Compiled> {
         let compiled = self.bodies.get_mut(key)?.pop()?;
         self.count -= 1;
-        (compiled.catalog_version == catalog_version).then_some(compiled)
+        (compiled.catalog_version == catalog_version && Arc::ptr_eq(&compiled.routine, routine)).then_some(compiled)
     }
 
     pub fn put(&mut self, compiled: Compiled) {
@@ -168,7 +170,7 @@ fn statements_of(routine: &Routine) -> Result<Vec<Parsed>> {
 
 impl Session {
     /// Takes the compiled body out of the cache, or compiles it.
-    pub(super) async fn compiled(&mut self, routine: &Routine, instance: Instance<'_>) -> Result<Compiled> {
+    pub(super) async fn compiled(&mut self, routine: &Arc<Routine>, instance: Instance<'_>) -> Result<Compiled> {
         let catalog = self.planned_with().await?;
         let key = match instance {
             Instance::Call(callee) => (routine.id, callee.parameters.clone(), callee.columns.clone(), callee.collation.clone()),
@@ -180,7 +182,7 @@ impl Session {
                 (routine.id, vec![row], tables.map(|name| (name.unwrap_or_default(), row, NO_TYPMOD)).collect(), None)
             }
         };
-        if let Some(compiled) = self.env.routines.cache.take(&key, catalog.version) {
+        if let Some(compiled) = self.env.routines.cache.take(&key, routine, catalog.version) {
             return Ok(compiled);
         }
         self.lookup(&catalog);
@@ -198,7 +200,7 @@ impl Session {
             _ => routine.signature(&seen().and_then(|names| names.routine_name(routine.id)).unwrap_or_else(|| routine.name.clone())),
         };
         let pieces = sql.into_iter().map(Piece::new).collect();
-        Ok(Compiled { key, catalog_version: catalog.version, name: name.into(), code: Arc::new(code), pieces })
+        Ok(Compiled { key, catalog_version: catalog.version, routine: routine.clone(), name: name.into(), code: Arc::new(code), pieces })
     }
 
     /// `before`: how many characters of the client's statement precede the body.

@@ -174,7 +174,8 @@ impl Session {
 
     async fn call_trigger(&mut self, trigger: &TriggerCall) -> Result<Returned> {
         let catalog = self.planned_with().await?;
-        let routine = routine_of(&catalog, trigger.function)?;
+        let pinned = self.transaction().deferred.triggers.take_pinned_function();
+        let routine = pinned.map_or_else(|| routine_of(&catalog, trigger.function), Ok)?;
         let arguments = trigger_arguments(trigger, &catalog);
         self.env.routines.in_use.push(Arc::from([trigger.relation.id]));
         let outcome = self.call_queued(&routine, Instance::Trigger(trigger), arguments).await;
