@@ -204,7 +204,7 @@ impl Txn {
         }
         // A request that skips a held lock does not queue for it.
         let point = PointGet { key: get.key.clone(), lock: get.lock.map(|lock| Locking { wait: LockWait::SkipLocked, ..lock }) };
-        let reply = self.gateway.router.leaseholders().try_point(&state, &self.header(), &point).ok()?;
+        let reply = self.gateway.router.leaseholders().point_without_waiting(&state, &self.header(), &point)?;
         if reply.skipped || self.strict() && reply.version.is_some_and(|(ts, _)| ts > self.read_ts) {
             return None;
         }

@@ -23,8 +23,15 @@ const STEPS_MAX: u32 = 512;
 #[derive(Default)]
 pub(super) struct Loads(u32);
 
+impl Loads {
+    /// For an evaluation whose first try has ended so.
+    pub fn after(blocked: &Blocked) -> Self {
+        Loads(matches!(blocked, Blocked::Disk(_)).into())
+    }
+}
+
 impl Leaseholders {
-    fn read_speed(&self) -> ReadSpeed {
+    pub(super) fn read_speed(&self) -> ReadSpeed {
         self.engine.get().map_or(ReadSpeed::Fast, |paced| paced.engine.read_speed())
     }
 
@@ -34,7 +41,7 @@ impl Leaseholders {
         if self.read_speed() == ReadSpeed::Fast || loads.0 >= LOADS_MAX {
             return evaluation();
         }
-        match misses::collect(if heavy::is_heavy() { Mode::Points } else { Mode::All }, evaluation) {
+        match misses::collect_evaluation(if heavy::is_heavy() { Mode::Points } else { Mode::All }, loads.0 > 0, evaluation) {
             // Whatever became of the miss's error, the outcome does not count.
             (Ok(_) | Err(Blocked::Refused(_)), misses) if !misses.is_empty() => {
                 heavy::was_put_off();

@@ -13,6 +13,7 @@ const STEPS_AHEAD: u32 = 16;
 
 thread_local! {
     static MODE: Cell<Mode> = const { Cell::new(Mode::Blocking) };
+    static IS_REPEATED: Cell<bool> = const { Cell::new(false) };
     static MISSES: RefCell<Vec<Miss>> = const { RefCell::new(Vec::new()) };
 }
 
@@ -111,6 +112,17 @@ pub(super) fn collect<T>(mode: Mode, read: impl FnOnce() -> T) -> (T, Vec<Miss>)
     }
     let _outer = Outer(MODE.replace(mode), MISSES.take());
     (read(), MISSES.take())
+}
+
+/// [`collect`] for a whole evaluation. `is_repeated`: it has missed before.
+pub(super) fn collect_evaluation<T>(mode: Mode, is_repeated: bool, evaluation: impl FnOnce() -> T) -> (T, Vec<Miss>) {
+    IS_REPEATED.set(is_repeated);
+    collect(mode, evaluation)
+}
+
+/// Whether the running evaluation reads blocks that were loaded for it.
+pub(super) fn is_repeated() -> bool {
+    mode() != Mode::Blocking && IS_REPEATED.get()
 }
 
 /// Runs a read that the evaluation can do without. It fails at a miss, and nothing is loaded for it.

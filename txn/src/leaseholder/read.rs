@@ -7,6 +7,7 @@ use meridian_clock::Timestamp;
 use meridian_clock::controls::{self, Control};
 use meridian_clock::thresholds::NEIGHBOUR_POINTS;
 use meridian_replication::api::RangeReplica;
+use meridian_storage::disk_reads::ReadSpeed;
 use meridian_storage::mvcc::{self, AttemptId, Direction};
 use meridian_storage::{Key, Reader, Span};
 use smallvec::SmallVec;
@@ -20,7 +21,7 @@ use super::dead_runs::Skip;
 use super::disk_wait::Loads;
 use super::lock_checks::{check_read, least_hint};
 use super::locks::Acquired;
-use super::misses::{self, OnMiss};
+use super::misses::{self, Mode, OnMiss};
 use super::range::{Blocked, Inner, RangeState};
 use super::scan::scan_reply;
 use super::span_claims::writers_in;
@@ -107,7 +108,10 @@ impl Leaseholders {
                 }
             }
         }
-        for (key, known) in looks.iter_mut().filter(|(_, known)| few && !has_intents && matches!(known, Known::Ask(_))) {
+        let wants_run = |known: &Known| few && !has_intents && matches!(known, Known::Ask(_));
+        // A scan costs more than a point read, so on a slow disk it follows once that has found its block.
+        let scans_first = misses::mode() == Mode::Blocking;
+        for (key, known) in looks.iter_mut().filter(|(_, known)| scans_first && wants_run(known)) {
             if let Some(newest) = self.bring_along(state, key).filter(|newest| newest.ts <= at) {
                 *known = Known::Version(newest);
             }
@@ -115,11 +119,15 @@ impl Leaseholders {
         let asked = looks.iter().filter(|(_, known)| matches!(known, Known::Ask(None))).map(|(key, _)| &key[..]);
         let mut found = mvcc::get_many(reader, asked, at)?.into_iter();
         for (key, known) in looks.drain(..) {
+            let scans_now = !scans_first && wants_run(&known);
             replies.push(match known {
                 Known::Version(version) => reply(Some(version), Timestamp::ZERO),
                 Known::Ask(None) => reply(found.next().flatten(), Timestamp::ZERO),
                 Known::Ask(Some(ticket)) => reply(self.get_and_keep(state, key, at, ticket)?, Timestamp::ZERO),
             });
+            if scans_now {
+                self.bring_along(state, key);
+            }
         }
         blocked
     }
@@ -145,6 +153,14 @@ impl Leaseholders {
         self.evaluate(&mut Loads::default(), || self.read_point(state, header, get))
     }
 
+    /// [`Self::try_point`] for a caller that would evaluate again after a miss. On a slow disk it reads only cached rows.
+    pub(crate) fn point_without_waiting(&self, state: &Arc<RangeState>, header: &Header, get: &PointGet) -> Option<PointReply> {
+        if self.read_speed() == ReadSpeed::Slow {
+            state.lock().cache.newest(&get.key)?;
+        }
+        self.try_point(state, header, get).ok()
+    }
+
     fn read_point(&self, state: &Arc<RangeState>, header: &Header, get: &PointGet) -> Result<PointReply, Blocked> {
         let removals = self.removals();
         let reply = match get.lock {
@@ -167,7 +183,7 @@ impl Leaseholders {
         get: &PointGet,
         mut blocked: Blocked,
     ) -> Result<Option<PointReply>, KvError> {
-        let (since, mut loads) = (Instant::now(), Loads::default());
+        let (since, mut loads) = (Instant::now(), Loads::after(&blocked));
         loop {
             match self.wait(state, header, blocked, since).await {
                 Ok(()) => {}
@@ -184,6 +200,10 @@ impl Leaseholders {
     /// Keeps the rows from `key` on, if that is worth it: a client that reads here mostly comes again. Answers with the newest version of `key`, if it was read
     /// and is alive.
     pub(super) fn bring_along(&self, state: &RangeState, key: &Key) -> Option<mvcc::Version> {
+        // Most blocks that come from a slow disk are not read again. The next request that finds one in the cache keeps its rows.
+        if misses::is_repeated() {
+            return None;
+        }
         let (load, span) = {
             let inner = &mut *state.lock();
             inner.cache.runs.begin(key, &inner.span.end, &inner.latches)?
