@@ -18,6 +18,7 @@ use meridian_txn::api::TxnOptions;
 use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
 
+use super::analyze_cooldown::Cooldowns;
 use crate::cancel::CancelToken;
 use crate::catalog::descriptor::{DEFAULT_DATABASE_OID, Oid, ROOT_ROLE_OID, RelationDescriptor};
 use crate::catalog::locality::is_confined;
@@ -171,6 +172,7 @@ fn settings_of(catalog: &CatalogSnapshot, database: Oid) -> Settings {
 
 /// Looks after tables for as long as the node lives.
 pub async fn run(database: &Arc<Database>) {
+    let mut cooldowns = Cooldowns::default();
     loop {
         let catalog = database.catalog.latest();
         let settings = settings_of(&catalog, DEFAULT_DATABASE_OID);
@@ -181,7 +183,7 @@ pub async fn run(database: &Arc<Database>) {
         }
         tokio::time::sleep(SETTLES).await;
         for (table, rows) in changed {
-            if let Err(error) = look_after(database, table, rows).await {
+            if let Err(error) = look_after(database, table, rows, &mut cooldowns).await {
                 // What was written is not forgotten.
                 database.changes.add(table, rows);
                 tracing::debug!(table, %error, "a table could not be analyzed");
@@ -190,7 +192,7 @@ pub async fn run(database: &Arc<Database>) {
     }
 }
 
-async fn look_after(database: &Arc<Database>, table: Oid, rows: u64) -> Result<()> {
+async fn look_after(database: &Arc<Database>, table: Oid, rows: u64, cooldowns: &mut Cooldowns) -> Result<()> {
     let catalog = database.catalog.latest();
     // Until every name has its key, ANALYZE counts as a change of the whole catalog, and every writer would have to begin again.
     if !catalog.stored.names_kept {
@@ -201,7 +203,7 @@ async fn look_after(database: &Arc<Database>, table: Oid, rows: u64) -> Result<(
     let Some(relation) = catalog.relations.get(&table).filter(|relation| relation.table().is_some()).cloned() else { return Ok(()) };
     let Some(thresholds) = Thresholds::of(&settings_of(&catalog, relation.database), &relation) else { return Ok(()) };
     let known = catalog.row_counts.get(&table).copied().unwrap_or(0);
-    if !thresholds.are_passed(rows.saturating_mul(GATEWAYS), known) {
+    if cooldowns.is_active(table) || !thresholds.are_passed(rows.saturating_mul(GATEWAYS), known) {
         database.changes.add(table, rows);
         return Ok(());
     }
@@ -209,8 +211,10 @@ async fn look_after(database: &Arc<Database>, table: Oid, rows: u64) -> Result<(
     if !database.catalog.take_on(table, rows, now, TAKEN_FOR, move |rows| thresholds.are_passed(rows, known)).await? {
         return Ok(());
     }
-    if let Err(error) = analyze(database, &catalog, &relation).await {
-        tracing::info!(table = relation.name, %error, "a table could not be analyzed");
+    let started = tokio::time::Instant::now();
+    match analyze(database, &catalog, &relation).await {
+        Ok(()) => cooldowns.start(table, started.elapsed()),
+        Err(error) => tracing::info!(table = relation.name, %error, "a table could not be analyzed"),
     }
     database.catalog.give_up(table).await
 }

@@ -1,5 +1,6 @@
 //! What every node does for the catalog while nobody asks it to.
 
+mod analyze_cooldown;
 pub mod changes;
 mod padded_attributes;
 pub(super) mod pin;
