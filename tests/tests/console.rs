@@ -39,7 +39,7 @@ fn an_operator_diagnoses_a_cluster() -> Result<()> {
 
     let browser = Browser::start(scratch.path(), port(DRIVER))?;
     browser.open(&format!("http://127.0.0.1:{}/", cluster.http_port(1)))?;
-    browser.wait_for(&["3 of 3 nodes up", "Regions and round trips", "Statement latency"])?;
+    browser.wait_for(&["3 of 3 nodes up", "Regions and round trips", "Statement latency", "Disk reads per second"])?;
     let round_trips = || browser.evaluate("return document.querySelectorAll('.map .trip').length");
     wait_until("round trips between the three regions", LONG, || round_trips().is_ok_and(|count| count == 3))?;
 

@@ -1,6 +1,7 @@
 //! Metrics, alert rules, the dashboard, traces and `SHOW CREATE TABLE`, against real nodes, Debian's Prometheus and a mock collector.
 
 mod collector;
+mod disk_reads;
 mod metrics;
 mod prometheus;
 mod show_create;
