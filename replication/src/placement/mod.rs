@@ -25,6 +25,7 @@ mod budget;
 mod forecast;
 mod merge_schedule;
 mod queue;
+mod removal_gate;
 mod status;
 mod steps;
 #[cfg(test)]

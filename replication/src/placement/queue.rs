@@ -33,6 +33,7 @@ use tokio::time::Instant;
 use super::budget::{Budget, Priority};
 use super::forecast::Forecast;
 use super::merge_schedule::MergeSchedule;
+use super::removal_gate::RemovalGate;
 use super::status::PlacementStatus;
 use super::steps::{Planned, Running, Step};
 use crate::allocator::balance::{Footprint, Stores};
@@ -131,6 +132,7 @@ pub struct ReplicateQueue {
     /// Ranges split by load.
     halved: AtomicU64,
     merges: Mutex<MergeSchedule>,
+    removals: Mutex<RemovalGate>,
     /// No move for balance before this: heartbeats must have carried the effect of the last ones.
     balance_due: Mutex<Instant>,
     /// The leases that this node held at the last pass, and whether their arrival has put off the next moves for balance.
@@ -168,6 +170,7 @@ impl ReplicateQueue {
             hot: Mutex::default(),
             halved: AtomicU64::new(0),
             merges: Mutex::new(MergeSchedule::new(options.merge_look, Instant::now())),
+            removals: Mutex::default(),
             balance_due: Mutex::new(Instant::now()),
             arrivals: Mutex::default(),
             rng,
@@ -195,7 +198,15 @@ impl ReplicateQueue {
 
     /// Learns what tables want of their ranges.
     async fn look(&self) {
+        self.removals.lock().begin_read();
         let Some(stored) = self.read_wishes().await.map(Wishes::with_defaults) else { return };
+        self.store_wishes(stored);
+        if self.removals.lock().finish_read() {
+            self.registry.tell_news();
+        }
+    }
+
+    fn store_wishes(&self, stored: Wishes) {
         let mut known = self.stored_wishes.lock();
         if known.as_ref().is_none_or(|known| known.wishes != stored) {
             tracing::info!(spans = stored.all().count(), "the placement wishes of tables have changed");
@@ -261,8 +272,6 @@ impl ReplicateQueue {
             }
         }
         let (mut steps, settled) = self.decide(&ranges, &mut forecast);
-        // Nor does it know how many voters system ranges need.
-        steps.retain(|planned| knows_wishes || !matches!(planned.step, Step::Place(Action::Remove(_))));
         *self.settled.lock() = (settled && knows_wishes).then_some(signature);
         // Where something else is to be done, that comes first.
         let merge = merge.filter(|_| steps.is_empty() && self.running.is_empty());
@@ -290,6 +299,9 @@ impl ReplicateQueue {
 
     /// The steps of this pass, the most urgent first; and whether nothing is wanted at all, now or when a pause is over.
     fn decide(&self, ranges: &[Arc<RangeDescriptor>], forecast: &mut Forecast) -> (Vec<Planned>, bool) {
+        // Locked first: the wishes are then at least as new as the gate says.
+        let mut removals = self.removals.lock();
+        removals.retain(ranges);
         let (now, wishes, running) = (Instant::now(), self.wishes.lock().clone(), self.running.all());
         let (mut waiting, workload) = (self.waiting.lock(), self.workload.lock());
         waiting.retain(|id, _| ranges.binary_search_by_key(id, |range| range.id).is_ok());
@@ -315,6 +327,10 @@ impl ReplicateQueue {
                 continue;
             }
             settled = false;
+            if matches!(step, Step::Place(Action::Remove(_))) && !removals.allows(range) {
+                self.admin.wishes_changed().notify_one();
+                continue;
+            }
             let planned = Planned { range: range.id, step, footprint };
             let Some(priority) = budget.admit(&planned, gap) else { continue };
             forecast.foresee(&planned, demand.as_ref().map_or(0, Demand::per_second));

@@ -19,6 +19,7 @@ use crate::api::{
     ReplicaDescriptor, ReplicaRole, SystemError, SystemKv,
 };
 use crate::registry::{self, Addresses, Entrance, Identity, Initialised, Registry, RegistryError, RegistryOptions, Standing};
+use crate::span_config::{SpanConfig, span_config_key};
 use crate::transport::Transport;
 use crate::transport::simulated::{SimulatedNetwork, SimulatedOptions, SimulatedTime, SimulatedTransport};
 
@@ -406,4 +407,34 @@ async fn leases_follow_their_load_and_come_to_rest() {
         counts.len() == 3 && counts.values().all(|count| (5..=9).contains(count))
     })
     .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leaseholder_with_an_old_configuration_removes_no_replica() {
+    let cluster = Cluster::new();
+    let world = &cluster.world;
+    let mut nodes = vec![cluster.found().await];
+    for address in ["two", "three", "four", "five"] {
+        nodes.push(cluster.join(address, "a").await);
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+    let all_have = |voters: usize| (1..=RANGES).all(|range| world.voters(range).len() == voters);
+    tokio::time::sleep(Duration::from_secs(120)).await;
+    assert!(all_have(3));
+
+    // A former leaseholder has read the new configuration and added the replicas.
+    let config = SpanConfig { end: vec![0x21], voters: 5, replicas: 5, ..SpanConfig::default() };
+    world.kv.lock().insert(span_config_key(&[0x20]), config.to_stored());
+    let grown = super::range_of(&[1, 2, 3, 4, 5].map(NodeId));
+    for (range, _) in world.ranges.lock().values_mut() {
+        (range.replicas, range.next_replica) = (grown.replicas.clone(), grown.next_replica);
+        range.generation += 2;
+    }
+    for _ in 0..1000 {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+        assert!(all_have(5), "{:?}", world.ranges.lock());
+    }
+
+    world.kv.lock().remove(&span_config_key(&[0x20]));
+    eventually("a real surplus is removed", || all_have(3)).await;
 }
