@@ -103,7 +103,8 @@ async fn five_replicas_survive_two_dead_nodes() -> Result<()> {
         ranges[..3].iter().all(|r| r.voters.len() == 5) && ranges.last().is_some_and(|r| r.voters.len() == 3)
     })
     .await?;
-    let says = |words: &str| wait_until(words, LIMIT, || meridian(4, &["node", "survival"]).is_ok_and(|report| report.contains(words)));
+    let report = || meridian(4, &["node", "survival"]).unwrap_or_else(|error| error.to_string());
+    let says = |words: &str| wait_until(words, LIMIT, || report().contains(words)).with_context(report);
     says("survives the loss of any one node. Losing two can stop table defaultdb.public.t.")?;
 
     client.batch_execute("ALTER RANGE default CONFIGURE ZONE USING num_replicas = 5").await?;
