@@ -64,6 +64,8 @@ mod rekey;
 mod rescue;
 mod scratch;
 mod scrub;
+mod table_counts;
+mod tombstones;
 mod trouble;
 mod unknown_spans;
 mod witness;
@@ -184,6 +186,7 @@ pub struct RocksEngine {
     numbers: Numbers,
     scrub: Scrub,
     reclaim: Reclaim,
+    tombstones: Mutex<tombstones::Planner>,
     troubles: Troubles,
     /// Since when a disk with space has been called full.
     stuck: Mutex<Option<Stuck>>,
@@ -358,6 +361,7 @@ impl RocksEngine {
             numbers: Numbers::after(0),
             scrub: Scrub::default(),
             reclaim: Reclaim::default(),
+            tombstones: Mutex::default(),
             troubles: Troubles::default(),
             stuck: Mutex::new(None),
             scrub_bytes_per_second: options.scrub_bytes_per_second,
@@ -649,6 +653,9 @@ impl Engine for RocksEngine {
     fn tend(&self, since_last: Duration) {
         if let Err(error) = self.reclaim_space(since_last) {
             tracing::warn!(%error, "disk space could not be reclaimed; the store tries again");
+        }
+        if let Err(error) = self.compact_tombstones(since_last) {
+            tracing::warn!(%error, "files with many tombstones could not be compacted; the store tries again");
         }
         if let Err(error) = self.rekey() {
             tracing::warn!(%error, "the store's files could not be brought under the current key; the store tries again");

@@ -75,8 +75,6 @@ pub(super) fn family_options(space: Space, options: &RocksOptions, cache: &Cache
             table.set_whole_key_filtering(false);
             family.set_prefix_extractor(SliceTransform::create("meridian.key", without_version, Some(has_version)));
             family.set_memtable_prefix_bloom_ratio(filter_share);
-            // Collected versions leave tombstones that every scan would step over.
-            family.add_compact_on_deletion_collector_factory(4096, 2048, 0.5);
         }
         Space::Lock => {
             family.set_memtable_prefix_bloom_ratio(filter_share);

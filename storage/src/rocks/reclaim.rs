@@ -51,9 +51,15 @@ pub(super) struct Reclaim {
     has_cut_log: AtomicBool,
     /// How long the present interval has lasted, and the bytes that were appended before it.
     interval: Mutex<(Duration, u64)>,
+    was_quiet: AtomicBool,
 }
 
 impl Reclaim {
+    /// Whether the store was quiet in the last interval.
+    pub fn was_quiet(&self) -> bool {
+        self.was_quiet.load(Ordering::Relaxed)
+    }
+
     /// Remembers what a written batch has deleted.
     pub fn note_deletions(&self, batch: &Batch) {
         for op in &batch.ops {
@@ -86,6 +92,7 @@ impl RocksEngine {
             }
             appended - std::mem::replace(&mut *interval, (Duration::ZERO, appended)).1 < QUIET_BYTES_MAX
         };
+        self.reclaim.was_quiet.store(is_quiet, Ordering::Relaxed);
         let (spans, mut deleted_bytes) = (self.reclaim.spans.lock().clone(), 0);
         for (start, end) in &spans {
             deleted_bytes += self.approximate_size(Space::Data, start, end)?;
