@@ -211,3 +211,21 @@ fn columns_of_user_defined_types_are_analyzed_automatically() {
         assert_eq!(distinct, [["-1 4 4 4 4 4 4 1 4"]]);
     });
 }
+
+#[test]
+fn a_manual_analyze_is_not_repeated_automatically() {
+    simulated(async {
+        let gateways = Gateways::start(1).await;
+        let mut client = gateways.client(0).await;
+        client.all("create table loaded (k int primary key, v int)").await;
+        client.all("insert into loaded select n, 0 from generate_series(1, 100) n").await;
+        client.all("analyze loaded").await;
+        gateways.start_upkeep(0);
+        for (updated, distinct) in [(10, "1"), (100, "4")] {
+            client.all(&format!("update loaded set v = k % 4 where k <= {updated}")).await;
+            tokio::time::sleep(Duration::from_secs(90)).await;
+            let found = client.run("select n_distinct::text from pg_stats where tablename = 'loaded' and attname = 'v'").await.unwrap();
+            assert_eq!(found, [[distinct]], "after {updated} updates");
+        }
+    });
+}

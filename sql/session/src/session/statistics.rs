@@ -133,7 +133,9 @@ impl Session {
                 found.push(self.table_statistics(&catalog, relation, table).await?);
             }
         }
-        self.db.catalog.set_statistics(&found).await
+        self.db.catalog.set_statistics(&found).await?;
+        wanted.iter().for_each(|relation| self.db.changes.reset(relation.id));
+        Ok(())
     }
 
     async fn table_statistics(

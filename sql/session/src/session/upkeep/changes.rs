@@ -73,6 +73,13 @@ impl Changes {
         self.count(table, Written { rows, growth: 0 });
     }
 
+    /// A client has analyzed the table, so the rows that were written until now cause no automatic ANALYZE.
+    pub(in crate::session) fn reset(&self, table: Oid) {
+        if let Some(written) = self.0.lock().get_mut(&table) {
+            written.rows = 0;
+        }
+    }
+
     fn count(&self, table: Oid, more: Written) {
         if more.rows > 0 {
             self.0.lock().entry(table).or_default().add(more);
