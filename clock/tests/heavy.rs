@@ -33,6 +33,7 @@ async fn tasks_go_on_on_threads_of_their_own() {
     heavy::start(1 << 20).expect("a thread");
     enters_and_leaves().await;
     waits_without_a_thread().await;
+    reuses_the_last_idle_thread().await;
     finds_out_that_it_is_long().await;
     panics_at_home().await;
     leaves_a_call_behind().await;
@@ -138,4 +139,28 @@ async fn is_given_up() {
     waits.await.expect("the task entered");
     task.abort();
     freed.await.expect_err("dropped with the task");
+}
+
+/// If work rotated over the idle threads, none of them would ever time out.
+async fn reuses_the_last_idle_thread() {
+    let run = |barrier: Arc<std::sync::Barrier>| {
+        tokio::spawn(movable(async move {
+            heavy::enter().await;
+            barrier.wait();
+            std::thread::current().id()
+        }))
+    };
+    let all = Arc::new(std::sync::Barrier::new(4));
+    for task in [(); 4].map(|()| run(all.clone())) {
+        task.await.expect("a task");
+    }
+    let mut threads = Vec::new();
+    for _ in 0..40 {
+        while heavy::figures().busy > 0 {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        threads.push(run(Arc::new(std::sync::Barrier::new(1))).await.expect("a task"));
+    }
+    // A thread that was woken for earlier work can go back to sleep late, and so come first.
+    assert!(threads.windows(2).filter(|pair| pair[0] == pair[1]).count() >= 20, "{threads:?}");
 }

@@ -207,6 +207,15 @@ mod tests {
         }
     }
 
+    /// A block has a size class, here of 320 KiB, only if it shares a page with others. See `.cargo/config.toml`.
+    #[test]
+    fn mimalloc_is_built_without_large_pages() {
+        unsafe extern "C" {
+            safe fn mi_good_size(size: usize) -> usize;
+        }
+        assert_eq!(mi_good_size(260 << 10), 260 << 10);
+    }
+
     proptest! {
         /// Each block is filled with a byte of its own. Blocks that overlap, or are too short, lose it.
         #[test]

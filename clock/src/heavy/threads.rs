@@ -29,7 +29,6 @@ struct Threads {
     runtime: Handle,
     stack_bytes: usize,
     queue: Mutex<Queue>,
-    came: Condvar,
     /// Told when a thread ends.
     gone: Condvar,
     /// Length of the queue.
@@ -41,6 +40,8 @@ struct Threads {
 struct Queue {
     work: VecDeque<Arc<dyn Work>>,
     idle: usize,
+    /// The idle threads that nobody has woken yet. The last one gets the next work, so surplus threads time out and release their memory.
+    sleeping: Vec<Arc<Condvar>>,
     threads: usize,
     /// The process ends: so do the threads.
     ends: bool,
@@ -68,7 +69,6 @@ pub fn start(stack_bytes: usize) -> std::io::Result<()> {
         runtime: Handle::current(),
         stack_bytes,
         queue: Mutex::default(),
-        came: Condvar::new(),
         gone: Condvar::new(),
         waiting: AtomicUsize::new(0),
         entered: AtomicU64::new(0),
@@ -89,7 +89,7 @@ pub fn end(limit: Duration) {
     let mut queue = threads.queue.lock();
     queue.ends = true;
     queue.work.clear();
-    threads.came.notify_all();
+    queue.sleeping.drain(..).for_each(|thread| _ = thread.notify_one());
     let deadline = std::time::Instant::now() + limit;
     while queue.threads > 0 && !threads.gone.wait_until(&mut queue, deadline).timed_out() {}
 }
@@ -123,10 +123,11 @@ pub(super) fn push(work: Arc<dyn Work>, enters: bool) {
         queue.threads += 1;
     }
     threads.note(&queue);
+    let sleeping = if lacks { None } else { queue.sleeping.pop() };
     drop(queue);
-    if !lacks {
-        threads.came.notify_one();
-    } else if let Err(error) = threads.spawn() {
+    if let Some(thread) = sleeping {
+        thread.notify_one();
+    } else if lacks && let Err(error) = threads.spawn() {
         threads.queue.lock().threads -= 1;
         tracing::warn!(%error, "no further thread for heavy statements: they take turns on those that there are");
     }
@@ -164,6 +165,7 @@ impl Threads {
         lower_priority();
         crate::polls::this_thread_is_nobody_elses();
         let _runtime = self.runtime.enter();
+        let wake = Arc::new(Condvar::new());
         let mut queue = self.queue.lock();
         loop {
             if queue.ends {
@@ -181,7 +183,9 @@ impl Threads {
                 continue;
             }
             queue.idle += 1;
-            let waited = self.came.wait_for(&mut queue, IDLE_MAX);
+            queue.sleeping.push(wake.clone());
+            let waited = wake.wait_for(&mut queue, IDLE_MAX);
+            queue.sleeping.retain(|other| !Arc::ptr_eq(other, &wake));
             queue.idle -= 1;
             if waited.timed_out() && queue.work.is_empty() && queue.threads > 1 {
                 queue.threads -= 1;
