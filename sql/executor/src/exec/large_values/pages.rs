@@ -4,6 +4,7 @@
 //!
 //! | the leaseholder's program | the gateway |
 //! |---|---|
+//! | only tests the value for NULL, and aggregates the row or filters it out | has nothing to do |
 //! | puts out single rows, and its filter can decide | gets the stored row in place of the output |
 //! | needs a value otherwise, and fails with the row's key | asks for the rows before that one again, and then reads a page without the program |
 //!

@@ -21,6 +21,7 @@ pub(super) mod deferred;
 #[cfg(test)]
 mod forms;
 mod handing;
+mod null_tests;
 mod over_blocks;
 mod sieve;
 #[cfg(test)]
@@ -231,6 +232,8 @@ struct Run {
     handing: Option<Handing>,
     /// It puts out single rows, and leaves those with references to the gateway.
     defers: bool,
+    /// The columns that it only tests for NULL, once it has met a reference.
+    null_tested: Option<Vec<usize>>,
 }
 
 /// The aggregate calls resolved once a run, and what they project.
@@ -283,20 +286,23 @@ impl Run {
             by_words: None,
             width: program.width as usize,
             handing: None,
+            null_tested: None,
         })
     }
 
     fn feed(&mut self, key: &[u8], entry: &[u8], out: &mut Vec<(Key, Bytes)>) -> Result<()> {
+        let with_placeholders = if has_references(entry) { self.with_placeholders(entry)? } else { None };
+        let input = with_placeholders.as_deref().unwrap_or(entry);
         let mut cx = EvalCx::new(functions(&self.environment, &mut self.rng), &[], &[]);
         if let Some(sieve) = &mut self.sieve
-            && !sieve.passes(key, entry, &mut cx)?
+            && !sieve.passes(key, input, &mut cx)?
         {
             return Ok(());
         }
         let (filter, is_deferred) = (self.filter.as_ref().filter(|_| self.sieve.is_none()), self.defers && has_references(entry));
         if filter.is_some() || !is_deferred {
             self.row.clear();
-            self.reader.read(key, entry, &mut self.row)?;
+            self.reader.read(key, input, &mut self.row)?;
         }
         if let Some(filter) = filter
             && !eval_bool(filter, &self.row, &mut cx)?
@@ -308,21 +314,12 @@ impl Run {
             return Ok(());
         }
         let (Some(prepared), Some(groups)) = (&self.prepared, &mut self.groups) else {
-            if self.packs {
-                if self.handing.as_ref().is_none_or(|handing| handing.digested) {
-                    value::encode_spill(&self.row, &mut self.packed);
-                }
-                if self.packed.len() >= PACKED_ROWS_BYTES.get() {
-                    put_packed(&mut self.packed, out);
-                }
-                if let Some(handing) = &mut self.handing {
-                    handing.push_row(&mut self.row);
-                }
-                return Ok(());
+            if with_placeholders.is_some() {
+                // The output needs the values, so this fails at the reference, and the gateway takes over.
+                self.row.clear();
+                self.reader.read(key, entry, &mut self.row)?;
             }
-            let mut bytes = Vec::with_capacity(self.row.len() * 8);
-            value::encode_spill(&self.row, &mut bytes);
-            out.push((Key::copy_from_slice(key), bytes.into()));
+            self.emit_row(key, out);
             return Ok(());
         };
         self.projected.clear();
@@ -343,6 +340,25 @@ impl Run {
             self.flush(out)?;
         }
         Ok(())
+    }
+
+    #[inline]
+    fn emit_row(&mut self, key: &[u8], out: &mut Vec<(Key, Bytes)>) {
+        if self.packs {
+            if self.handing.as_ref().is_none_or(|handing| handing.digested) {
+                value::encode_spill(&self.row, &mut self.packed);
+            }
+            if self.packed.len() >= PACKED_ROWS_BYTES.get() {
+                put_packed(&mut self.packed, out);
+            }
+            if let Some(handing) = &mut self.handing {
+                handing.push_row(&mut self.row);
+            }
+            return;
+        }
+        let mut bytes = Vec::with_capacity(self.row.len() * 8);
+        value::encode_spill(&self.row, &mut bytes);
+        out.push((Key::copy_from_slice(key), bytes.into()));
     }
 
     fn flush(&mut self, out: &mut Vec<(Key, Bytes)>) -> Result<()> {

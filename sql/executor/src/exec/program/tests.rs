@@ -215,3 +215,28 @@ fn a_like_is_asked_once_a_value() {
     let work = over.block(&packer.finish(), &mut Vec::new()).expect("runs");
     assert!(work < 100, "{work}");
 }
+
+#[test]
+fn a_leaseholder_tests_a_large_value_for_null() {
+    use meridian_storage::row::{Reference, replace_columns};
+
+    let table = table();
+    let layout = IndexLayout::new(&table, &table.primary).expect("a layout");
+    let mut row = vec![Datum::Null; TYPES.len()];
+    (row[0], row[4]) = (Datum::Int4(1), Datum::text("document"));
+    let inline = layout.value(&row);
+    let apart = Bytes::from(replace_columns(&inline, &[], &[(5, Reference::new(8, [7; 16]))]).expect("a row"));
+    let output = |shape: &Shape, entry: &Bytes| {
+        run(&program(&layout, shape), &mut [(vec![(layout.key(&row).expect("a key"), entry.clone())], None)])
+    };
+    let document = || col(4, DataType::TEXT);
+    let test = |negated| Expr::IsNull { input: Box::new(document()), negated };
+    let count = |groups| Some((groups, vec![call("count", Vec::new())]));
+    for shape in [(Some(test(false)), None), (Some(test(true)), count(Vec::new())), (None, count(vec![test(false)]))] {
+        assert_eq!(output(&shape, &apart), Ok(output(&shape, &inline).expect("runs")), "{shape:?}");
+    }
+    for shape in [(Some(test(true)), None), (Some(test(true)), count(vec![document()]))] {
+        let error = meridian_txn::api::KvError::Program(output(&shape, &apart).expect_err("the output needs the value"));
+        assert!(deferred::failed_row(&error).is_some(), "{shape:?}");
+    }
+}

@@ -377,7 +377,12 @@ impl EntryReader {
 
     /// The position in the output of a column that is read from the value.
     pub(crate) fn slot_of(&self, column: u32) -> Option<usize> {
-        self.wanted.iter().zip(&self.values).find(|(wanted, _)| wanted.0 == column).map(|(_, (slot, _))| *slot)
+        self.slots_of(column).next()
+    }
+
+    /// All such positions.
+    pub(crate) fn slots_of(&self, column: u32) -> impl Iterator<Item = usize> {
+        self.wanted.iter().zip(&self.values).filter(move |(wanted, _)| wanted.0 == column).map(|(_, (slot, _))| *slot)
     }
 
     /// Key parts up to the last one that is wanted.
