@@ -5,12 +5,15 @@
 //!
 //! [`AdmissionControl::run`] admits one batch in each of its turns. The batch grows after a short delay and halves after a long one. An admitted transaction
 //! holds no permit, and a batch is never empty, so the queue cannot take part in a deadlock.
+//!
+//! An admitted statement runs on the controller's thread first, so a single long one delays the controller. That is no overload while another thread is idle.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -29,6 +32,8 @@ const DELAY_TARGET: Duration = Duration::from_millis(2);
 const PROBE_INTERVAL: Duration = Duration::from_millis(20);
 /// After this time another thread takes the controller's turn, because its own may be blocked in a sync.
 const YIELD_MAX: Duration = Duration::from_millis(10);
+/// For so long after [`Load::Uneven`], a batch has at least one transaction for each thread.
+const UNEVEN_HOLD: Duration = Duration::from_millis(100);
 /// A transaction that has waited this long is refused.
 const WAIT_MAX: Duration = Duration::from_secs(10);
 
@@ -64,7 +69,7 @@ impl AdmissionControl {
         loop {
             tokio::time::sleep(PROBE_INTERVAL).await;
             // One long delay may be the kernel's.
-            if is_delayed().await && is_delayed().await {
+            if measure_load().await == Load::High && measure_load().await == Load::High {
                 self.pace().await;
             }
         }
@@ -73,12 +78,17 @@ impl AdmissionControl {
     /// Queues new transactions until the queue is empty and the delay is short.
     async fn pace(&self) {
         let _queueing = self.start_queueing();
-        let mut batch = 1;
+        let threads = Handle::current().metrics().num_workers();
+        let (mut batch, mut uneven_until) = (1, Instant::now());
         loop {
-            let delayed = is_delayed().await;
-            batch = if delayed { (batch / 2).max(1) } else { batch + 1 };
+            let (load, now) = (measure_load().await, Instant::now());
+            if load == Load::Uneven {
+                uneven_until = now + UNEVEN_HOLD;
+            }
+            let least = if now < uneven_until { threads } else { 1 };
+            batch = least.max(if load == Load::High { batch / 2 } else { batch + 1 });
             let admitted = self.admit(batch);
-            if admitted == 0 && !delayed {
+            if admitted == 0 && load != Load::High {
                 return;
             }
             batch = batch.min(admitted + 1);
@@ -131,11 +141,27 @@ impl Drop for Queueing<'_> {
     }
 }
 
-/// Lets the thread's other tasks run, and tells whether that took too long.
-async fn is_delayed() -> bool {
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Load {
+    /// The scheduling delay is short.
+    Low,
+    /// It is long on this thread, and another thread is idle.
+    Uneven,
+    /// It is long, and all threads are busy.
+    High,
+}
+
+/// Lets the thread's other tasks run, and measures how long that takes.
+async fn measure_load() -> Load {
     let began = Instant::now();
     let _ = tokio::time::timeout(YIELD_MAX, tokio::task::yield_now()).await;
-    began.elapsed() > DELAY_TARGET
+    if began.elapsed() <= DELAY_TARGET {
+        return Load::Low;
+    }
+    let runtime = Handle::current().metrics();
+    // The count is odd while a worker is parked.
+    let is_idle = |worker| runtime.worker_park_unpark_count(worker) % 2 == 1;
+    if (0..runtime.num_workers()).any(is_idle) { Load::Uneven } else { Load::High }
 }
 
 impl Session {
@@ -177,6 +203,30 @@ mod tests {
         assert!(second.await.is_ok());
         assert_eq!(background.await.unwrap_err().code, SqlState::INSUFFICIENT_RESOURCES);
         assert_eq!((control.waits(), control.refusals(), control.queued()), (5, 1, 0));
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+    async fn long_statements_are_not_admitted_one_at_a_time() {
+        let (control, running) = (Arc::new(AdmissionControl::default()), Arc::new(AtomicU64::new(0)));
+        let pacing = control.clone();
+        let statement = move |admitted: oneshot::Receiver<()>| {
+            let running = running.clone();
+            tokio::spawn(async move {
+                admitted.await.unwrap();
+                let others = running.fetch_add(1, Ordering::Relaxed);
+                std::thread::sleep(DELAY_TARGET * 2);
+                running.fetch_sub(1, Ordering::Relaxed);
+                others
+            })
+        };
+        let mut pace = Box::pin(async move { pacing.pace().await });
+        assert!((&mut pace).now_or_never().is_none());
+        let (waiters, admissions): (VecDeque<_>, Vec<_>) = (0..200).map(|_| oneshot::channel()).unzip();
+        control.queues.lock().as_mut().unwrap()[1] = waiters;
+        let statements: Vec<_> = admissions.into_iter().map(statement).collect();
+        tokio::spawn(pace);
+        let others = futures::future::try_join_all(statements).await.unwrap();
+        assert!(others.iter().filter(|others| **others > 0).count() >= 50, "{others:?}");
     }
 
     #[tokio::test]
