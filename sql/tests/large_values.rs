@@ -180,6 +180,7 @@ fn only_a_trigger_that_uses_a_large_value_reads_it() {
             (row, "new.views := old.views + 1; return new", "1"),
             ("after update or delete on t for each row when (old.state = 'new')", "return null", "1"),
             ("after update or delete on t", "return null", "1"),
+            (row, "return coalesce(new, old)", "1"),
             (row, "perform length(old.doc); return old", "XX001"),
             (row, "perform to_jsonb(old); return old", "XX001"),
             ("after update or delete on t for each row when (old.doc <> '')", "return null", "XX001"),
@@ -201,6 +202,8 @@ fn a_row_keeps_the_large_value_that_its_trigger_ignores() {
         format!("execute $e${}$e$; return new", trigger_function("new.state := new.doc; return new").replace("$f$", "$g$"));
     for (body, statements) in [
         ("new.id := new.id + 10; return new", "update t set views = 1"),
+        ("return coalesce(new, old)", "update t set views = 1"),
+        ("return coalesce(old, new)", "update t set doc = 'lost'"),
         ("return old", "update t set doc = 'lost'"),
         ("return new", "begin; update t set views = 1; update t set views = 2; commit"),
         (&replaces_itself, "update t set views = 1"),

@@ -5,7 +5,7 @@
 //! | tokens | read |
 //! |---|---|
 //! | `NEW.state` | that column |
-//! | `RETURN NEW;` | nothing: each value stays in its column |
+//! | `RETURN NEW;`, `RETURN COALESCE(NEW, OLD);` | nothing: each value stays in its column |
 //! | any other `NEW` | all columns |
 
 use sqlparser::tokenizer::Token;
@@ -54,11 +54,21 @@ fn fields_in(text: &str) -> Option<Vec<String>> {
     let tokens = lexer::tokens(&Source::new(text), &mut Vec::new()).ok()?;
     let token = |at: usize| tokens.get(at).map(|token| &token.token);
     let word = |at: usize| if let Some(Token::Word(word)) = token(at) { Some(word.value.as_str()) } else { None };
+    let is_row = |at: usize| matches!(word(at), Some("old" | "new"));
+    // In quotes, the name would be that of a user's function.
+    let is_coalesce = |at: usize| matches!(token(at), Some(Token::Word(word)) if word.value == "coalesce" && word.quote_style.is_none());
+    let returns_either = |at: usize| {
+        let marks = [(2, Token::LParen), (4, Token::Comma), (6, Token::RParen), (7, Token::SemiColon)];
+        let has_words = word(at) == Some("return") && is_coalesce(at + 1) && is_row(at + 3) && is_row(at + 5);
+        has_words && marks.iter().all(|(offset, mark)| token(at + offset) == Some(mark))
+    };
     let mut fields = Vec::new();
-    for at in (0..tokens.len()).filter(|at| matches!(word(*at), Some("old" | "new"))) {
+    for at in (0..tokens.len()).filter(|at| is_row(*at)) {
         match token(at + 1)? {
             Token::Period => fields.push(word(at + 2)?.to_owned()),
             Token::SemiColon if word(at.checked_sub(1)?) == Some("return") => {}
+            Token::Comma if returns_either(at.checked_sub(3)?) => {}
+            Token::RParen if returns_either(at.checked_sub(5)?) => {}
             _ => return None,
         }
     }
@@ -74,6 +84,16 @@ mod tests {
         let fields = fields_in("BEGIN NEW.At := Old . \"N\"; /* new */ RAISE NOTICE 'new'; RETURN NEW; END");
         assert_eq!(fields, Some(vec!["at".to_owned(), "N".to_owned()]));
         for text in ["to_jsonb(new)", "select new.*", "r alias for old;", "r := U&\"n\\0065w\";", "execute q using new;", "(new).a", "'"] {
+            assert_eq!(fields_in(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn returning_either_row_reads_no_column() {
+        assert_eq!(fields_in("BEGIN RETURN COALESCE(NEW, OLD); END"), Some(Vec::new()));
+        for text in
+            ["r := coalesce(new, old);", "return \"coalesce\"(new, old);", "return coalesce(new, r);", "return coalesce(new, old)::u;"]
+        {
             assert_eq!(fields_in(text), None, "{text}");
         }
     }
