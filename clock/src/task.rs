@@ -6,6 +6,7 @@
 use std::future::Future;
 use std::panic::Location;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::task::{AbortHandle, JoinHandle};
@@ -56,10 +57,42 @@ impl TaskGroup {
 
     /// Stops every task of the group at its next await, and those spawned later before their first step.
     pub fn abort_all(&self) {
+        self.abort_running();
+    }
+
+    /// [`Self::abort_all`], and waits for the tasks that are in a blocking call. Such a task panics at its next timer if the runtime has shut down.
+    pub async fn shutdown(&self) {
+        for handle in self.abort_running() {
+            while !handle.is_finished() {
+                tokio::time::sleep(Duration::from_millis(1)).await;
+            }
+        }
+    }
+
+    fn abort_running(&self) -> Vec<AbortHandle> {
         let mut inner = self.inner.lock();
         inner.aborted = true;
-        for handle in inner.handles.drain(..) {
-            handle.abort();
-        }
+        inner.handles.iter().for_each(AbortHandle::abort);
+        std::mem::take(&mut inner.handles)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn shutdown_waits_for_a_task_in_a_blocking_call() {
+        let (group, (blocks, has_blocked)) = (TaskGroup::new(), tokio::sync::oneshot::channel());
+        let task = group.spawn(async move {
+            tokio::task::block_in_place(|| {
+                blocks.send(()).expect("the test waits");
+                std::thread::sleep(Duration::from_millis(100));
+            });
+            std::future::pending::<()>().await;
+        });
+        has_blocked.await.expect("the task runs");
+        group.shutdown().await;
+        assert!(task.is_finished());
     }
 }

@@ -264,7 +264,7 @@ pub(crate) async fn run_with(node: NodeOptions, peers: Option<PeerOptions>) -> R
         tracing::warn!(%error, "the last flush failed; the log has everything");
     }
     transport.shutdown().await;
-    tasks.abort_all();
+    tasks.shutdown().await;
     stop.send_replace(true);
     let _ = tokio::time::timeout(Duration::from_secs(1), web_server).await;
     Ok(())
