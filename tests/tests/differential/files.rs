@@ -96,7 +96,7 @@ tests_with_switch! {
 // The files that read and write rows in many ways, on a node where every first read misses the cache.
 tests_with_switch! {
     forced_misses, "MERIDIAN_FORCE_MISSES" = "1";
-    current_of dml exclusion inverted joins point_statements queue savepoints sequences triggers_and_keys
+    current_of dml exclusion inverted joins point_statements queue savepoints sequences triggers_and_keys triggers_reentrant
 }
 
 // The files with many statements about one row, on a node that runs them by operators.

@@ -8,6 +8,7 @@
 //!   loops    queries of FOR loops that are computed as the loop goes
 //!   place    where errors of that SQL stand
 //!   sink     where the results of the block's own statements go
+//!   stack    further stack for nested calls
 //! ```
 //! A block that is a whole transaction commits with its statement, and runs again inside the server after a conflict, as any statement does. COMMIT within it ends that: what has been
 //! committed stays.
@@ -18,6 +19,7 @@ mod host;
 mod loops;
 mod place;
 mod sink;
+mod stack;
 mod types;
 
 use std::sync::Arc;
@@ -37,15 +39,13 @@ use crate::procedural::code::{Code, Options, Sql};
 use crate::procedural::{self, Failure, with_context};
 use crate::types::Datum;
 pub(super) use host::{BlockHost, Piece, variables_of};
+pub(super) use stack::on_enough_stack;
 pub(super) use types::row_type;
 
 /// What errors call a block.
 const NAME: &str = "inline_code_block";
 /// Blocks that run others, within each other.
 const DEPTH_MAX: usize = 50;
-/// Stack that is left when an inner block gets a new piece, and the size of a piece: unoptimised, a statement's futures need megabytes.
-const RED_ZONE: usize = 4 << 20;
-const STACK: usize = 16 << 20;
 /// Runs of a block inside the server before a serialization failure is shown.
 const MAX_RETRIES: u32 = 30;
 
@@ -198,11 +198,4 @@ pub(super) fn in_source(mut error: SqlError, text: &str, before: Option<u32>, co
         (None, _) => return with_context(error, context),
     }
     error
-}
-
-/// Does work that may be far down on the stack already: blocks run blocks.
-#[inline(always)]
-pub(super) fn on_enough_stack<F: Future>(work: impl FnOnce() -> F) -> impl Future<Output = F::Output> {
-    let mut work = super::boxed::in_place(work);
-    std::future::poll_fn(move |cx| stacker::maybe_grow(RED_ZONE, STACK, || work.as_mut().poll(cx)))
 }
