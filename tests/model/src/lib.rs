@@ -19,11 +19,13 @@
 //! **Ghosts.** Some invariants speak of the past (a read was served at this timestamp; a pusher was promised that). The state carries that beside what
 //! the protocol knows; no step looks at it.
 //!
-//! Beside it, and smaller: [`merge`], two ranges that become one; [`gateway_lease`], table locks and the cached catalog; [`spill`], a large transaction.
+//! Beside it, and smaller: [`merge`], two ranges that become one; [`gateway_lease`], table locks and the cached catalog; [`spill`], a large transaction;
+//! [`row_handover`], a contended row.
 
 pub mod gateway_lease;
 pub mod invariants;
 pub mod merge;
+pub mod row_handover;
 pub mod scenario;
 pub mod spill;
 pub mod state;

@@ -3,4 +3,5 @@
 mod exhaustive;
 mod gateway_leases;
 mod merging;
+mod row_handover;
 mod spilled_writes;
