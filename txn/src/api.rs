@@ -181,6 +181,11 @@ impl Eq for Handed {}
 pub trait ProgramEvaluator: Send + Sync + fmt::Debug {
     /// Readies a program. `Err` is a message for a developer: the program came from our own planner.
     fn start(&self, program: &Bytes) -> Result<Box<dyn Program>, String>;
+    /// The keys of the rows that index entries refer to, by the `mapping` of [`KvTxn::prefetch_rows`]. It may leave any of them out.
+    fn row_keys(&self, mapping: &[u8], entries: &[(&Key, &Bytes)]) -> Vec<Key> {
+        let _ = (mapping, entries);
+        Vec::new()
+    }
 }
 
 /// One run of a scan program over a stretch of rows.
@@ -586,6 +591,15 @@ pub trait Kv: Send + Sync + fmt::Debug {
     fn follower_read_timestamp(&self) -> Timestamp;
     /// The latest time at which everything on this node can be read without asking another: what it leads, and what is closed of the rest.
     fn closed_nearby(&self) -> Timestamp;
+    /// The ranges that have a replica in this node's region, each with the latest timestamp at which it can be read there, oldest first.
+    async fn readable_in_region(&self) -> Arc<[(Span, Timestamp)]> {
+        Arc::new([(Span::all(), self.closed_nearby())])
+    }
+    /// If this node reaches no other region, and the range of `key` has no quorum without them: a sentence that names the missing nodes.
+    async fn cut_off_from(&self, key: &[u8]) -> Option<String> {
+        let _ = key;
+        None
+    }
 }
 
 /// The state of a transaction that belongs to its present statement.
@@ -619,6 +633,31 @@ pub trait KvTxn: Send {
     fn begin_statement(&mut self);
     /// Nobody has been told anything that was read yet: the snapshot is taken now, and not when the transaction began.
     fn look_now(&mut self) {}
+    /// Plain reads see all that was written so far. Unlike [`KvTxn::begin_statement`], this keeps the snapshot.
+    fn see_own_writes(&mut self) {
+        self.begin_statement();
+    }
+    /// Gives a transaction in the past another snapshot. No result of its earlier reads may have been shown.
+    fn move_in_past(&mut self, at: Timestamp) {
+        let _ = at;
+    }
+    /// Only this transaction knows `span`, and nothing is stored there. Reads and locks there need no request.
+    fn declare_private(&mut self, span: Span) {
+        let _ = span;
+    }
+    /// While there is a `mapping`, plain reads are of index entries whose rows are read next. Another region sends those rows along with the entries.
+    fn prefetch_rows(&mut self, mapping: Option<Bytes>) {
+        let _ = mapping;
+    }
+    /// Whether `key` has a row that stays until the commit, because the transaction has locked or written it. Sends nothing, and may miss such a row.
+    fn holds_row(&self, key: &Key) -> bool {
+        matches!(self.own_write(key), Some(Some(_)))
+    }
+    /// Whether another region leads `key`, as far as this gateway knows, and no replica here can answer for it.
+    fn is_in_other_region(&self, key: &Key) -> bool {
+        let _ = key;
+        false
+    }
     /// What plain reads see now.
     fn view(&self) -> View;
     /// Plain reads see what they saw then: a cursor goes on after other statements.
@@ -726,6 +765,8 @@ pub trait KvTxn: Send {
     /// The transaction is one statement that writes, and nothing of it is told to anybody before its commit. So it may work with a few rows as a replica on this node has them,
     /// however old, and without their locks, where that spares a trip to another region: its commit asks whether they still are what they were.
     fn guess(&mut self) {}
+    /// The same at READ COMMITTED, for locking reads alone. The statement's locks must protect nothing but their own rows.
+    fn guess_locked_rows(&mut self) {}
     /// Whether it has. Then an error may come from rows that are not so any more; without guesses, after a restart, it is the truth.
     fn has_guessed(&self) -> bool {
         false

@@ -378,6 +378,14 @@ impl Kv for Node {
     fn closed_nearby(&self) -> Timestamp {
         self.gateway.router.closed_nearby()
     }
+
+    async fn readable_in_region(&self) -> Arc<[(Span, Timestamp)]> {
+        self.gateway.router.readable_in_region().await
+    }
+
+    async fn cut_off_from(&self, key: &[u8]) -> Option<String> {
+        self.gateway.router.cut_off_from(key).await
+    }
 }
 
 /// The receiving side of `Service::Kv`.

@@ -348,6 +348,8 @@ pub enum Request {
     Export(Export),
     /// Writes entries of a restore, ascending by key, where their keys have no version (B2). Answered with `Committed`.
     Ingest { entries: Vec<(Key, Option<Bytes>)> },
+    /// `Finish` of a commit that leaves the intents on `keys` to their next writers (H1). From cluster version 10.
+    ReportCommit { anchor: Key, at: Timestamp, keys: Vec<Key> },
 }
 
 impl Request {
@@ -563,6 +565,23 @@ pub enum Envelope {
     Call(Vec<u8>),
     /// A request that may take long, for a node that the sender cannot reach. Answered with [`Relayed`]. From cluster version 10.
     RelayCall { to: NodeId, body: Vec<u8>, timeout_ms: u64 },
+    /// A round of a commit, for a node in the region of its ranges. Answered with [`Delegated`]. This and the following: from cluster version 10.
+    DelegatedCommit { header: Header, validations: Vec<Request>, writes: Vec<Request> },
+    /// A plain read of index entries. Answered like `Batch`, together with the rows that the entries refer to: `Vec<(Key, PointReply)>`.
+    BatchWithRows { batch: Batch, mapping: Bytes },
+    /// How far the replicas of this node can be read. Answered with `Vec<(RangeDescriptor, Timestamp)>`.
+    ClosedTimestamps,
+}
+
+/// The outcome of [`Envelope::DelegatedCommit`].
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum Delegated {
+    /// The reads are valid, and `newest` is the newest version compared. The writes have these answers.
+    Written { newest: Timestamp, answers: Vec<Response> },
+    /// A request has failed.
+    Failed(KvError),
+    /// A range has moved or has not answered.
+    Incomplete,
 }
 
 /// The outcome of [`Envelope::RelayCall`].

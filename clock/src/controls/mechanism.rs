@@ -26,6 +26,16 @@ pub enum Mechanism {
     EvictedReads,
     /// A leaseholder loads a block that is not in the cache, and evaluates the request again. Off: a point read takes a miss for "no row".
     MissedReads,
+    /// H1: a writer that replaces the intent of a committed transaction writes that intent's version. Off: the version is lost.
+    RowHandover,
+    /// The node that runs a delegated commit validates its reads first. Off: it only writes.
+    DelegatedValidation,
+    /// RF1: rows move with the parent that gives them their region. Off: they stay behind.
+    RowsFollowParent,
+    /// RS1: a row outside the region that owns its key keeps a claim there. Off: it writes none.
+    KeyClaims,
+    /// The remover of a row of a GLOBAL table waits for the writers of its children at all gateways. Off: it does not.
+    GlobalParentLocks,
 }
 
 impl Mechanism {
@@ -39,6 +49,11 @@ impl Mechanism {
         Mechanism::ElectionPacing,
         Mechanism::EvictedReads,
         Mechanism::MissedReads,
+        Mechanism::RowHandover,
+        Mechanism::DelegatedValidation,
+        Mechanism::RowsFollowParent,
+        Mechanism::KeyClaims,
+        Mechanism::GlobalParentLocks,
     ];
 
     /// All of them.

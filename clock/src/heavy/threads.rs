@@ -40,7 +40,7 @@ struct Threads {
 struct Queue {
     work: VecDeque<Arc<dyn Work>>,
     idle: usize,
-    /// The idle threads that nobody has woken yet. The last one gets the next work, so surplus threads time out and release their memory.
+    /// The idle threads that no task has woken yet. The last one gets the next work, so surplus threads time out and release their memory.
     sleeping: Vec<Arc<Condvar>>,
     threads: usize,
     /// The process ends: so do the threads.

@@ -41,6 +41,9 @@ pub(super) enum LockedRows {
     OfSnapshot,
 }
 
+/// A row counts as contended if its last writer's timestamp is less than this before the transaction's start. A commit takes the timestamp of its snapshot
+/// where it can, so the writer that a transaction has queued behind may have a lower one.
+const CONTENDED_WITHIN: std::time::Duration = std::time::Duration::from_millis(500);
 /// Rows from which on a read of a statement that computes for long is a long one itself.
 const LONG_ROWS: usize = 1000;
 /// A large transaction validates this many spans in one round, or more if that would take more than so many rounds.
@@ -76,11 +79,19 @@ impl Txn {
                 results[at] = Got::Value(own.clone());
                 continue;
             }
-            if let Some(lock) = get.lock.or(forced) {
-                self.note_lock_request();
-                self.log_lock(&get.key, lock.strength, false);
+            if let Some(own) = self.get_private(&get) {
+                results[at] = own;
+                continue;
             }
-            wanted.push(Wanted { at, columns: get.columns, get: PointGet { key: get.key, lock: get.lock.or(forced) }, explicit });
+            let want = Wanted { at, columns: get.columns, get: PointGet { key: get.key, lock: get.lock.or(forced) }, explicit };
+            if let Some(lock) = want.get.lock {
+                self.note_lock_request();
+                self.log_lock(&want.get.key, lock.strength, false);
+            } else if let Some(reply) = self.prefetched.as_ref().and_then(|rows| rows.get(&want.get.key, self.header().read_ts)) {
+                results[at] = self.take_point(&want, reply, &mut Timestamp::default())?;
+                continue;
+            }
+            wanted.push(want);
         }
         if wanted.is_empty() {
             return Ok(results);
@@ -99,7 +110,7 @@ impl Txn {
                 }
             }
             let (header, past) = (self.header(), self.options.as_of.is_some());
-            let parallel = ParallelTrips::default();
+            let parallel = self.parallel_reads();
             let router = self.gateway.router.clone();
             let requests: Vec<(Route, Request)> = groups
                 .iter()
@@ -263,6 +274,9 @@ impl Txn {
         let keeps = want.get.lock.map_or(LockStrength::Update, |l| l.strength);
         // A reference (a foreign key's check) only asks whether the row is there now; PostgreSQL looks past the snapshot for it, too.
         let reference = keeps == LockStrength::KeyShare && want.columns == Columns::Existence && reply.value.is_some();
+        if keeps >= LockStrength::NoKeyUpdate && self.contended.is_none() && at.plus(CONTENDED_WITHIN) > self.started {
+            self.contended = Some(key.clone());
+        }
         if at > self.read_ts {
             if !reference {
                 self.newer_than_snapshot(key, reply.version.map(|v| v.1))?;
@@ -422,6 +436,9 @@ impl Txn {
 
     pub(super) async fn fetch_page(&mut self, scan: Scan, rows: LockedRows) -> Result<Page, KvError> {
         self.check_lock(scan.lock.as_ref())?;
+        if let Some(page) = self.scan_private(&scan)? {
+            return Ok(page);
+        }
         if self.guesses
             && let Some(page) = Box::pin(self.guess_row(&scan)).await?
         {
@@ -541,7 +558,7 @@ impl Txn {
                     self.may_hold_locks(&route);
                 }
                 let (header, past) = (self.header(), self.options.as_of.is_some());
-                let (sent, parallel) = (Request::Scan(request.clone()), ParallelTrips::default());
+                let (sent, parallel) = (Request::Scan(request.clone()), self.parallel_reads());
                 let answer = self.guarded(pin!(async { Ok(send_read(&router, past, &route, &header, sent, &parallel).await) })).await?;
                 self.count_parallel_trips(&parallel);
                 match answer {
@@ -619,7 +636,7 @@ impl Txn {
     }
 
     /// The own writes in `stretch` in the order of a scan: those of the buffer, and the `spilled` ones that it does not replace.
-    fn own_writes<'a>(
+    pub(super) fn own_writes<'a>(
         &'a self,
         stretch: &Span,
         direction: Direction,
@@ -640,7 +657,7 @@ impl Txn {
 
     /// Lays the own writes over the rows of a stretch and, if the scan has a program, runs it here. Answers the key after which the page was cut by its row
     /// limit, if it was.
-    fn overlay(
+    pub(super) fn overlay(
         &self,
         scan: &Scan,
         own: Vec<(&Key, &Option<Bytes>)>,

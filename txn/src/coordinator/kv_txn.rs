@@ -18,6 +18,7 @@ impl KvTxn for Txn {
 
     fn begin_statement(&mut self) {
         (self.glances, self.insists, self.unbroken_locks, self.present) = (false, false, false, None);
+        self.prefetched = None;
         self.continued_under_locks |= !self.locked.is_empty();
         self.buffer.begin_statement();
         if self.options.isolation == Isolation::ReadCommitted && self.options.as_of.is_none() {
@@ -32,6 +33,40 @@ impl KvTxn for Txn {
             self.read_at(snapshot(&self.gateway.clock).max(self.seen));
             self.reads.forget_plain();
         }
+    }
+
+    fn see_own_writes(&mut self) {
+        self.buffer.begin_statement();
+    }
+
+    fn move_in_past(&mut self, at: Timestamp) {
+        if self.options.as_of.is_some() && self.open.is_some() {
+            self.open = Some(self.gateway.protection.open(at, snapshot(&self.gateway.clock)));
+            (self.options.as_of, self.read_ts) = (Some(at), at);
+        }
+    }
+
+    fn declare_private(&mut self, span: Span) {
+        self.private_spans.insert(span.start, span.end);
+    }
+
+    fn prefetch_rows(&mut self, mapping: Option<Bytes>) {
+        match mapping.filter(|_| self.bulk.is_none() && self.gateway.router.all_know(Version::LARGE_CLUSTERS)) {
+            Some(mapping) => self.prefetched = Some(Box::new(prefetched_rows::PrefetchedRows::new(mapping))),
+            None => self.prefetched.iter_mut().for_each(|prefetched| prefetched.mapping = None),
+        }
+    }
+
+    fn holds_row(&self, key: &Key) -> bool {
+        let is_locked = |read: &reads::Point| read.live && read.lock.is_some_and(|lock| lock.check > row_locks::LockCheck::None);
+        match self.buffer.visible(key, true) {
+            Some(own) => own.is_some(),
+            None => self.reads.point(key).is_some_and(is_locked) && !self.may_get_spilled(key, true),
+        }
+    }
+
+    fn is_in_other_region(&self, key: &Key) -> bool {
+        self.is_far(key)
     }
 
     fn view(&self) -> View {
@@ -181,6 +216,11 @@ impl KvTxn for Txn {
     fn guess(&mut self) {
         // A transaction that had to begin again has met others, so it does not guess again.
         self.guesses = self.restarts == 0 && self.records_reads() && self.gateway.router.all_know(Version::NEGOTIATED);
+    }
+
+    fn guess_locked_rows(&mut self) {
+        let is_possible = self.options.isolation == Isolation::ReadCommitted && !self.options.read_only;
+        self.guesses |= is_possible && self.restarts == 0 && self.gateway.router.all_know(Version::NEGOTIATED);
     }
 
     fn has_guessed(&self) -> bool {
@@ -468,6 +508,7 @@ impl KvTxn for Txn {
         }
         (self.presumed, self.presumed_wrongly) = (None, false);
         (self.guesses, self.guessed) = (false, 0);
+        (self.prefetched, self.private_spans, self.contended) = Default::default();
         (self.buffer, self.buffer_charge) = (WriteBuffer::default(), Charge::default());
         (self.wrote_bulk, self.pinned, self.present, self.unspilled) = (false, false, None, spill::Unspilled::default());
         (self.continued_under_locks, self.read_under_locks) = (false, false);

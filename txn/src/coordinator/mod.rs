@@ -15,6 +15,7 @@
 //! | `buffer`, `bulk` | writes and savepoints; intents of a bulk load, written early |
 //! | `spill`, `spilled_reads` | writes and locks that outgrow memory, as intents; reading them back |
 //! | `fetch`, `pages`, `reads` | reads; many spans at once; the read set |
+//! | `prefetched_rows`, `private_spans` | reads that need no request: rows that came with their index entries; new tables |
 //! | `constraint_reads` | reads that are validated at every isolation level |
 //! | `row_locks`, `changed_rows` | locks: their check at the commit and early release; rows that change before they are locked |
 //! | `optimistic_check`, `optimistic_read`, `own_writes` | values that are used while they are verified; rows as a nearby replica has them, or as this gateway has written them |
@@ -47,6 +48,8 @@ mod optimistic_check;
 mod optimistic_read;
 mod own_writes;
 mod pages;
+mod prefetched_rows;
+mod private_spans;
 mod range_groups;
 mod reads;
 mod row_locks;
@@ -179,6 +182,13 @@ pub(crate) struct Txn {
     wrote_bulk: bool,
     reads: ReadSet,
     snapshot_reads: SnapshotReads,
+    prefetched: Option<Box<prefetched_rows::PrefetchedRows>>,
+    /// [`KvTxn::declare_private`]: the end of each span by its start.
+    private_spans: std::collections::BTreeMap<Key, Key>,
+    /// The first row that was locked to be written, and had just been written by another transaction.
+    contended: Option<Key>,
+    /// The shortest time that a read in another region has taken.
+    far_delay: Option<std::time::Duration>,
     /// [`KvTxn::end_snapshot`] has lowered the isolation level of this attempt.
     snapshot_ended: bool,
     /// No client waits for it.
@@ -264,6 +274,10 @@ impl Txn {
             wrote_bulk: false,
             reads: ReadSet::default(),
             snapshot_reads: SnapshotReads::default(),
+            prefetched: None,
+            private_spans: Default::default(),
+            contended: None,
+            far_delay: None,
             snapshot_ended: false,
             background: false,
             lease_epoch: None,

@@ -75,7 +75,9 @@ impl Txn {
         let writes = lock.is_none_or(|lock| own(lock) && matches!(lock.wait, LockWait::Block(_)));
         // Rows that it has laid early may not have come here yet.
         let lays = self.bulk.is_some() || self.wrote_bulk;
-        writes && !lays && self.records_reads() && self.reads.point(key).is_none() && !self.buffer.writes(key)
+        // At READ COMMITTED plain reads must agree with each other at the snapshot, and only a lock reads the newest version.
+        let is_validated = self.records_reads() || !self.strict() && lock.is_some() && !self.unbroken_locks;
+        writes && !lays && is_validated && self.reads.point(key).is_none() && !self.buffer.writes(key)
     }
 
     /// Within a region a trip is not worth being wrong, and what is closed here is read here.

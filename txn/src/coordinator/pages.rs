@@ -19,7 +19,7 @@ use meridian_storage::Span;
 use super::Txn;
 use super::fetch::{LockedRows, range_scan};
 use super::row_locks::LockCheck;
-use super::trips::{ParallelTrips, send_read};
+use super::trips::send_read;
 use crate::api::{KvError, Page, Scan};
 use crate::leaseholder::{covered, span_of};
 use crate::request::{RangeScan, Request, Response, ScanReply};
@@ -101,6 +101,7 @@ impl Txn {
     fn is_plain(&self, span: &Span) -> bool {
         self.options.as_of.is_none()
             && self.forced_lock().is_none()
+            && self.private_span(&span.start).is_none()
             && !self.buffer.overlaps(span, false)
             && !self.may_read_spilled(span, false)
     }
@@ -183,7 +184,7 @@ impl Txn {
         // What travels leaves first: a request to this node is evaluated as soon as it is sent.
         groups.sort_by_key(|(route, _)| route.is_local());
         while !groups.is_empty() {
-            let (router, header, parallel) = (self.gateway.router.clone(), self.header(), ParallelTrips::default());
+            let (router, header, parallel) = (self.gateway.router.clone(), self.header(), self.parallel_reads());
             groups.iter().for_each(|(route, _)| self.count(route));
             let sent = groups.iter().map(|(route, group)| (route, first_scans(group)));
             let answers = self

@@ -437,11 +437,11 @@ impl ReadSet {
         self.lists.clear();
     }
 
-    /// Only locked reads stay (READ COMMITTED between statements), and what written rows rely on.
+    /// Only locked reads and guesses stay (READ COMMITTED between statements), and what written rows rely on.
     pub fn forget_plain(&mut self) {
         if self.unlocked > 0 {
-            self.points.retain(|_, p| p.is_locked());
-            self.unlocked = 0;
+            self.points.retain(|_, p| p.is_locked() || p.is_guess());
+            self.unlocked = self.points.values().filter(|p| !p.is_locked()).count();
         }
         self.spans.clear();
     }

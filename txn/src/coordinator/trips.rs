@@ -4,13 +4,17 @@
 
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
+use bytes::Bytes;
 use futures::future::{join, join_all};
 use meridian_clock::Timestamp;
 use meridian_clock::heavy::Stay;
+use meridian_storage::Key;
+use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use super::Txn;
 use crate::api::Trips;
-use crate::request::{Header, Reads, Request, Response};
+use crate::request::{Header, PointReply, Reads, Request, Response};
 use crate::router::{Route, Router, SendError};
 
 /// The trips of requests that are sent together.
@@ -20,6 +24,10 @@ pub(super) struct ParallelTrips {
     here: AtomicU64,
     nodes: AtomicU32,
     regions: AtomicU32,
+    sent: Option<Instant>,
+    /// Set if other regions are to send rows along with index entries.
+    mapping: Option<Bytes>,
+    rows: Mutex<Vec<(Key, PointReply)>>,
 }
 
 impl ParallelTrips {
@@ -30,8 +38,21 @@ impl ParallelTrips {
 }
 
 impl Txn {
+    /// For reads that are about to be sent.
+    pub(super) fn parallel_reads(&self) -> ParallelTrips {
+        let mapping = self.prefetched.as_ref().and_then(|prefetched| prefetched.mapping.clone());
+        ParallelTrips { mapping, sent: Some(Instant::now()), ..ParallelTrips::default() }
+    }
+
     /// The answers are here.
     pub(super) fn count_parallel_trips(&mut self, parallel: &ParallelTrips) {
+        if let Some(sent) = parallel.sent.filter(|_| parallel.regions.load(Ordering::Relaxed) > 0) {
+            self.far_delay = Some(sent.elapsed().min(self.far_delay.unwrap_or(std::time::Duration::MAX)));
+        }
+        let at = self.header().read_ts;
+        if let Some(prefetched) = self.prefetched.as_mut().filter(|_| parallel.mapping.is_some()) {
+            prefetched.add(at, std::mem::take(&mut parallel.rows.lock()));
+        }
         let here = parallel.here.load(Ordering::Relaxed);
         self.stats.remote_batches -= here;
         self.stats.local_batches += here;
@@ -78,6 +99,13 @@ pub(super) async fn send_read(
         }
     }
     parallel.took(router.distance(route));
+    if let Some(mapping) = parallel.mapping.as_ref().filter(|_| !request.may_wait_for_locks())
+        && let Some(node) = router.far_leaseholder(route)
+    {
+        let (response, rows) = Box::pin(router.send_with_rows(node, route, header, request, mapping.clone())).await?;
+        parallel.rows.lock().extend(rows);
+        return Ok(response);
+    }
     router.send(route, header, request).await
 }
 

@@ -241,6 +241,9 @@ impl Leaseholders {
         intent: &Intent,
         push_to: Option<Timestamp>,
     ) -> Result<(), Refusal> {
+        if self.reported_version(state, intent).is_some() {
+            return self.propose_loop(state, &mut || self.try_resolve_reported(state, key)).await.map(drop);
+        }
         match self.wait_for_outcome(state, header, key, intent, push_to).await? {
             true => self.resolve_if_over(state, header, intent, key).await,
             false => Ok(()),

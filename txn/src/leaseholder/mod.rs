@@ -62,6 +62,7 @@ mod read;
 mod read_pool;
 mod recent;
 mod records;
+mod row_handover;
 mod scan;
 mod span_claims;
 mod spill;
@@ -168,6 +169,7 @@ pub struct Leaseholders {
     unborn: Mutex<BTreeMap<RangeId, Arc<RangeState>>>,
     /// What was lately heard of transactions whose intents were met, so that the next intent of the same transaction costs no question.
     fates: Mutex<VecDeque<contention::Met>>,
+    reported: row_handover::ReportedCommits,
     /// For the caches of all ranges together.
     memory: Memory,
     /// Bytes in the change buffers of all ranges.
@@ -226,6 +228,7 @@ impl Leaseholders {
             served: RwLock::default(),
             unborn: Mutex::default(),
             fates: Mutex::default(),
+            reported: Default::default(),
             memory: Memory::default(),
             change_buffer_bytes: Arc::default(),
             origins: Mutex::default(),
@@ -262,6 +265,12 @@ impl Leaseholders {
         let evaluator = self.programs.read().clone();
         let evaluator = evaluator.ok_or_else(|| KvError::Internal("no program evaluator is registered on this node".into()))?;
         evaluator.start(program).map_err(|e| KvError::Internal(format!("scan program: {e}")))
+    }
+
+    /// See [`ProgramEvaluator::row_keys`].
+    pub(crate) fn row_keys(&self, mapping: &[u8], entries: &[(&Key, &Bytes)]) -> Vec<Key> {
+        let evaluator = self.programs.read().clone();
+        evaluator.map_or_else(Vec::new, |evaluator| evaluator.row_keys(mapping, entries))
     }
 
     fn router(&self) -> Option<Arc<dyn Cluster>> {
@@ -587,6 +596,7 @@ impl Leaseholders {
             Request::Stage { at, anchor, keys } => self.try_stage(state, header, *at, anchor, keys),
             Request::CommitRecord { at, anchor } => self.try_commit_record(state, header, *at, anchor),
             Request::Finish { anchor, at, keys } => self.try_finish(state, header, anchor, *at, keys),
+            Request::ReportCommit { anchor, at, keys } => self.try_report_commit(state, header, anchor, *at, keys),
             Request::Forget { records } => self.try_forget(state, records),
             Request::Heartbeat { anchor } => self.try_heartbeat(state, header, anchor),
             Request::Push { target, anchor, to, force, suspect } => self.try_push(state, *target, anchor, *to, *force, *suspect),

@@ -92,9 +92,7 @@ impl Leaseholders {
                 *known = Known::Ask(None);
                 let read = match intent.head() {
                     head if head.is_early() => self.read_intent(header, key, intent),
-                    head if self.in_the_way(head, header.attempt, at) => {
-                        Err(Blocked::Intent { key: (*key).clone(), intent: Box::new(intent), push_to: Some(at) })
-                    }
+                    head if self.in_the_way(head, header.attempt, at) => self.read_reported(state, key, intent, at),
                     _ => Ok(None),
                 };
                 match read {
@@ -273,6 +271,9 @@ impl Leaseholders {
         let intent = mvcc::intent(reader, key)?;
         let settled = intent.is_none();
         if let Some(intent) = intent.filter(|intent| self.blocks_lock(intent.head(), header, lock.strength)) {
+            if let Some(version) = self.reported_version(state, &intent) {
+                return Ok(locked_reply(Some(version), floor));
+            }
             self.meet_intent(state, header, key.clone(), intent, lock)?;
             return Ok(PointReply { value: None, version: None, hint: Timestamp::ZERO, skipped: true });
         }
@@ -510,12 +511,11 @@ impl Leaseholders {
         };
         for point in asked {
             let key = &point.key;
-            if let Some(intent) = mvcc::intent(reader, key)?
-                && self.in_the_way(intent.head(), header.attempt, at)
-            {
-                return Err(Blocked::Intent { key: key.clone(), intent: Box::new(intent), push_to: Some(at) });
-            }
-            let now = mvcc::get(reader, key, at)?;
+            let intent = mvcc::intent(reader, key)?.filter(|intent| self.in_the_way(intent.head(), header.attempt, at));
+            let now = match intent.map_or(Ok(None), |intent| self.read_reported(state, key, intent, at))? {
+                None => mvcc::get(reader, key, at)?,
+                reported => reported,
+            };
             if let Some(v) = &now {
                 newest = newest.max(v.ts);
             }

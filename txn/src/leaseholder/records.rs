@@ -45,6 +45,10 @@ impl Leaseholders {
         at: Timestamp,
         keys: &[Key],
     ) -> Result<Result<Vec<u8>, Response>, Blocked> {
+        // H2.
+        if let Some(at) = self.reported.get(attempt) {
+            return Ok(Err(Response::Committed(at)));
+        }
         let old = self.load(anchor, attempt)?;
         let min_ts = old.as_ref().map_or(Timestamp::ZERO, |r| r.min_ts);
         match old.map(|r| r.status) {
@@ -155,6 +159,7 @@ impl Leaseholders {
         let latches = self.latch_keys(state, records.iter().map(|(anchor, attempt)| record_latch(anchor, *attempt)))?;
         let mut batch = Batch::new();
         for (anchor, attempt) in records {
+            self.reported.remove(*attempt);
             if self.load(anchor, *attempt)?.is_some_and(|record| matches!(record.status, Status::Committed { .. })) {
                 mvcc::delete_record(&mut batch, anchor, *attempt);
             }
@@ -264,8 +269,15 @@ impl Leaseholders {
         let lease = state.lease_at(Timestamp::ZERO)?;
         let latches = self.latch_record(state, anchor, attempt)?;
         let mut batch = Batch::new();
-        let response = match decision(self.load(anchor, attempt)?)? {
-            Decision::Keep(response) => return Ok(Outcome::Answer(response)),
+        let mut old = self.load(anchor, attempt)?;
+        // H2. By C5 the answer may tell of the commit only once the record is durable.
+        if let (Some(record @ Record { status: Status::Staging { .. }, .. }), Some(at)) = (&mut old, self.reported.get(attempt)) {
+            record.status = Status::Committed { at };
+            mvcc::put_record(&mut batch, anchor, attempt, &record.encode());
+        }
+        let response = match decision(old)? {
+            Decision::Keep(response) if batch.is_empty() => return Ok(Outcome::Answer(response)),
+            Decision::Keep(response) => response,
             Decision::Write(record, response) => {
                 mvcc::put_record(&mut batch, anchor, attempt, &record.encode());
                 response

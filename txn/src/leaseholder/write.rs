@@ -69,11 +69,14 @@ impl Leaseholders {
         let _notes = OnMiss(|| restore_notes(state, attempt, writes, &known));
         let reader = self.reader();
         let mut need = floor;
-        let newest = self.newest_of(state, header, writes, &known)?;
+        let mut newest = self.newest_of(state, header, writes, &known)?;
         let settled = self.are_settled(state, writes)?;
-        for ((write, known), newest) in writes.iter().zip(&known).zip(&newest) {
-            if known.is_none() && !settled {
-                self.no_foreign_intent(attempt, &write.key)?;
+        let (mut batch, mut resolved) = (Batch::new(), Vec::new());
+        for ((write, known), newest) in writes.iter().zip(&known).zip(&mut newest) {
+            let intent = if known.is_some() || settled { None } else { mvcc::intent(reader, &write.key)? };
+            if let Some(other) = intent.filter(|intent| intent.attempt != attempt) {
+                *newest = self.take_over_row(state, &write.key, other, &mut batch)?.into();
+                resolved.push(write.key.clone());
             }
             match self.check_landing(state, header, write, newest) {
                 // C8: a replay of what has committed already.
@@ -99,8 +102,8 @@ impl Leaseholders {
         let compared = self.still_valid(state, header, reads, need)?;
         debug_assert!(compared <= need);
         raise(&mut state.lock(), reads, need, attempt);
-        let mut batch = Batch::new();
-        let mut after = After { over: Some(attempt), inserted: single_inserts(writes, &newest, need, attempt), ..After::default() };
+        let mut after =
+            After { over: Some(attempt), resolved, inserted: single_inserts(writes, &newest, need, attempt), ..After::default() };
         for (write, known) in writes.iter().zip(&known) {
             if let Some(known) = known {
                 // A row that was read before it was written will be read again, unless it is one of many.
@@ -108,7 +111,7 @@ impl Leaseholders {
                     after.written.push((write.key.clone(), Version { ts: need, writer: attempt, value: write.value.clone() }));
                 }
             } else if !settled && mvcc::intent(reader, &write.key)?.is_some() {
-                // An own intent of an earlier round (C9 goes one way only, but a replay may come late).
+                // One that was taken over (H1), or an own one of an earlier round (C9 goes one way only, but a replay may come late).
                 mvcc::delete_intent(&mut batch, &write.key);
             }
         }
@@ -137,16 +140,18 @@ impl Leaseholders {
         let _notes = OnMiss(|| restore_notes(state, attempt, writes, &known));
         let reader = self.reader();
         let (mut need, mut highest, mut fresh) = (floor, Timestamp::ZERO, Vec::with_capacity(writes.len()));
-        let mut replaced = Vec::new();
-        let newest = self.newest_of(state, header, writes, &known)?;
+        let (mut replaced, mut batch, mut after) = (Vec::new(), Batch::new(), After::default());
+        let mut newest = self.newest_of(state, header, writes, &known)?;
         let settled = self.are_settled(state, writes)?;
-        for ((write, known), newest) in writes.iter().zip(&known).zip(&newest) {
+        for ((write, known), newest) in writes.iter().zip(&known).zip(&mut newest) {
             // C8: an own intent is left where it is; below, an own version means committed.
-            let intent = if known.is_some() || settled { None } else { mvcc::intent(reader, &write.key)? };
+            let mut intent = if known.is_some() || settled { None } else { mvcc::intent(reader, &write.key)? };
+            if let Some(other) = intent.take_if(|intent| intent.attempt != attempt) {
+                *newest = self.take_over_row(state, &write.key, other, &mut batch)?.into();
+                mvcc::delete_intent(&mut batch, &write.key);
+                after.resolved.push(write.key.clone());
+            }
             if let Some(own) = intent {
-                if own.attempt != attempt {
-                    return Err(Blocked::Intent { key: write.key.clone(), intent: Box::new(own), push_to: None });
-                }
                 highest = highest.max(own.ts);
                 match write.landing {
                     Landing::Fresh(portion) if own.portion != portion && own.portion != 0 => {
@@ -174,7 +179,6 @@ impl Leaseholders {
         if !state.reaches(&lease, need) {
             return Err(Blocked::Lease);
         }
-        let mut batch = Batch::new();
         let portion = fresh.first().map_or(0, |write| portion_of(write));
         if fresh.len() >= BULK_CHECK_ROWS.get() && fresh.iter().all(|write| portion_of(write) == portion) {
             let like = Intent { attempt, anchor: anchor.clone(), ts: need, value: None, portion };
@@ -198,7 +202,7 @@ impl Leaseholders {
             return Ok(Outcome::Answer(response));
         }
         state.lock().settled.lays();
-        Ok(Outcome::Propose(Box::new(Evaluated { lease, latches, batch, after: After::default(), response })))
+        Ok(Outcome::Propose(Box::new(Evaluated { lease, latches, batch, after, response })))
     }
 
     /// A portion of a bulk load before `Version::SPILLED_WRITES`, if it goes where nothing was ever stored.
@@ -445,13 +449,6 @@ impl Leaseholders {
         Ok(true)
     }
 
-    fn no_foreign_intent(&self, attempt: AttemptId, key: &Key) -> Result<(), Blocked> {
-        match mvcc::intent(self.reader(), key)? {
-            Some(intent) if intent.attempt != attempt => Err(Blocked::Intent { key: key.clone(), intent: Box::new(intent), push_to: None }),
-            _ => Ok(()),
-        }
-    }
-
     /// The timestamp of the version that the attempt wrote, if it lies at or below `from`. It can only lie at or above its snapshot (C1); mostly nothing does.
     fn own_version(&self, header: &Header, key: &Key, from: Timestamp) -> Result<Option<Timestamp>, Blocked> {
         if controls::off(Control::Replay) {
@@ -640,6 +637,12 @@ pub(super) struct Found {
     newest: Newest,
     /// A row is there.
     live: bool,
+}
+
+impl From<Version> for Found {
+    fn from(version: Version) -> Self {
+        Found { newest: Some((version.ts, version.writer)), live: version.value.is_some() }
+    }
 }
 
 /// A landing that holds its latches.

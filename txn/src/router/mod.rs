@@ -18,6 +18,7 @@
 mod cache;
 mod calls;
 mod combined;
+mod delegation;
 mod demand;
 mod leaseholders;
 mod links;
@@ -26,6 +27,7 @@ mod meta;
 mod moved;
 mod near;
 mod range_hints;
+mod region_replicas;
 mod registry;
 mod remote_reads;
 mod renew;
@@ -181,6 +183,7 @@ pub struct Router {
     call_handler: Mutex<Option<Weak<dyn CallHandler>>>,
     /// What [`Router::closed_nearby`] found, and when.
     nearby: Mutex<Option<(Instant, Timestamp)>>,
+    region_replicas: region_replicas::RegionReplicas,
     /// When leaseholders of ranges that close ahead were last told of readers here.
     told: Reminder,
     /// When ranges were last looked up again.
@@ -228,6 +231,7 @@ impl Router {
             remote_requests: AtomicU64::new(0),
             call_handler: Mutex::default(),
             nearby: Mutex::default(),
+            region_replicas: Default::default(),
             told: Reminder::default(),
             renewed: Reminder::default(),
             confirmed: Reminder::default(),
@@ -269,6 +273,9 @@ impl Router {
         loop {
             if let Some(state) = self.leaseholders.serving_below(end) {
                 return Ok(Route { range: state.id, span: span_of(&state), looked_up: Trips::default(), target: Target::Local(state) });
+            }
+            if self.cache.lock().below(end).is_none() {
+                self.load_ranges_if_cut_off(|span| span.start < *end && span.end >= *end).await;
             }
             let start = self.cache.lock().below(end).map(|c| c.descriptor.span.start.clone());
             if let Some(start) = start {

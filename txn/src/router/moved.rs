@@ -29,6 +29,7 @@ pub(super) fn first_key(request: &Request) -> Option<&Key> {
         Request::Stage { anchor, .. }
         | Request::CommitRecord { anchor, .. }
         | Request::Finish { anchor, .. }
+        | Request::ReportCommit { anchor, .. }
         | Request::Heartbeat { anchor }
         | Request::Push { anchor, .. }
         | Request::Recover { anchor, .. } => Some(anchor),

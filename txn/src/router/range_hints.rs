@@ -34,7 +34,10 @@ impl Router {
             self.cache.lock().insert_hint(&replica.descriptor(), Some(leader));
             return Trips::default();
         }
-        let Some((descriptor, taken)) = self.addressed_nearby(key).await else { return Trips::default() };
+        let Some((descriptor, taken)) = self.addressed_nearby(key).await else {
+            self.load_ranges_if_cut_off(|span| span.contains(key)).await;
+            return Trips::default();
+        };
         let likely = self.likely_leader(&descriptor);
         let mut cache = self.cache.lock();
         cache.insert_hint(&descriptor, None);

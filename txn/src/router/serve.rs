@@ -44,6 +44,15 @@ impl Router {
                 let answers = join_all(batches.into_iter().map(|batch| Box::pin(self.serve_batch(batch))));
                 self.encode(DiskReads::of(pin!(span.scope(pin!(answers)))).await)
             }
+            Envelope::DelegatedCommit { header, validations, writes } => {
+                let answer = Box::pin(self.serve_commit(&header, &validations, &writes));
+                self.encode(DiskReads::of(pin!(span.scope(pin!(answer)))).await)
+            }
+            Envelope::BatchWithRows { batch, mapping } => {
+                let answer = Box::pin(self.serve_with_rows(batch, &mapping));
+                self.encode(DiskReads::of(pin!(span.scope(pin!(answer)))).await)
+            }
+            Envelope::ClosedTimestamps => postcard::to_stdvec(&self.closed_timestamps()),
             Envelope::Call(body) => Ok(self.answer_call(body).await),
             Envelope::GroupRequests { .. } => return Err("a one-way message came as a KV request".into()),
             Envelope::Nearby(batch) => {
@@ -107,7 +116,7 @@ impl Router {
         }
     }
 
-    async fn serve_one(&self, batch: Batch) -> Result<Response, Refusal> {
+    pub(super) async fn serve_one(&self, batch: Batch) -> Result<Response, Refusal> {
         if let Some(state) = self.leaseholders.by_id(batch.range) {
             return self.execute_for_other(&state, &batch).await;
         }

@@ -33,7 +33,7 @@ pub(super) fn execute(range: RangeId, request: &Request) -> Span {
         Request::Validate { .. } => "kv.validate",
         Request::OnePhase { .. } | Request::BoundedOnePhase { .. } | Request::CheckedOnePhase { .. } => "kv.commit_one_phase",
         Request::Intents { .. } | Request::Spill { .. } | Request::SpillLocks { .. } => "kv.write_intents",
-        Request::Stage { .. } | Request::CommitRecord { .. } | Request::Finish { .. } => "kv.write_record",
+        Request::Stage { .. } | Request::CommitRecord { .. } | Request::Finish { .. } | Request::ReportCommit { .. } => "kv.write_record",
         Request::Count { .. } => "kv.next_value",
         _ => "kv.other",
     };

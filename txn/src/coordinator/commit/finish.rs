@@ -34,6 +34,8 @@ pub(in crate::coordinator) struct Written {
     pub spans: Vec<Span>,
     /// Portions of a bulk load that may still be on their way.
     pub under_way: Vec<UnderWay>,
+    /// Other writers probably wait for the anchor's row, so the commit is reported there before any intent is resolved (H1).
+    pub hands_over: bool,
 }
 
 impl Txn {
@@ -47,9 +49,14 @@ impl Txn {
         self.live = None;
         let router = gateway.router.clone();
         router.registry.decide(attempt);
+        // The report frees these locks. A writer that got them earlier would find an intent, and wait for its resolution.
+        let kept: Vec<Span> = self.locked.extract_if(.., |span| written.hands_over && span.contains(&anchor)).collect();
         router.tasks.spawn(async move {
             if let Err(error) = finish(&gateway, attempt, &anchor, written, at).await {
                 tracing::warn!(?attempt, %error, "resolving intents was left to those who meet them");
+            }
+            if !kept.is_empty() {
+                gateway.router.release_locks(attempt, kept);
             }
             gateway.router.registry.leave(attempt);
         });
@@ -71,7 +78,7 @@ impl Txn {
 }
 
 async fn finish(gateway: &Arc<Gateway>, attempt: AttemptId, anchor: &Key, written: Written, at: Option<Timestamp>) -> Result<(), KvError> {
-    let Written { keys, many, mut spans, under_way } = written;
+    let Written { keys, many, mut spans, under_way, hands_over } = written;
     let router: &Arc<Router> = &gateway.router;
     let header = Header { attempt, read_ts: Timestamp::ZERO };
     let mut backoff = Backoff::new();
@@ -82,8 +89,12 @@ async fn finish(gateway: &Arc<Gateway>, attempt: AttemptId, anchor: &Key, writte
     let with_record = loop {
         let route = router.route(anchor).await?;
         let here: Vec<Key> = keys.iter().filter(|k| route.span.contains(k)).take(RESOLVE_CHUNK).cloned().collect();
-        match router.send(&route, &header, Request::Finish { anchor: anchor.clone(), at, keys: here.clone() }).await {
-            Ok(Response::Done) => break here,
+        let (request, resolved) = match at {
+            Some(at) if hands_over => (Request::ReportCommit { anchor: anchor.clone(), at, keys: here }, Vec::new()),
+            _ => (Request::Finish { anchor: anchor.clone(), at, keys: here.clone() }, here),
+        };
+        match router.send(&route, &header, request).await {
+            Ok(Response::Done) => break resolved,
             // Recovery was faster and found it committed while we gave up: its word is final (C6).
             Ok(_) => return Ok(()),
             Err(SendError::Kv(e)) => return Err(e),

@@ -9,6 +9,7 @@ use futures::StreamExt as _;
 use meridian_clock::Timestamp;
 use meridian_storage::Key;
 
+use super::delegated::Delegation;
 use super::progress::{Intents, Progress};
 use super::{Commit, Round, Txn};
 use crate::api::KvError;
@@ -50,14 +51,27 @@ impl Txn {
         commit: &Commit<'_>,
         at: Timestamp,
         progress: &mut Progress,
+        delegation: Option<Delegation>,
     ) -> Result<Round, KvError> {
         self.enter();
         let intents = progress.begin_intents(commit.writes.len());
         let listed: usize = commit.writes.iter().map(|write| write.key.len() + 2).sum();
         let by_record = commit.after_bulk_load || listed > STAGED_KEYS_BYTES;
+        let delegation = delegation.zip(groups.first().map(|(route, _)| route.clone()));
         let parts = self.parts(groups, commit, at, by_record || intents.is_staged_at(at), intents);
         self.went(parts.iter().map(|part| &part.route));
-        let answers = self.send_parts(parts, commit.anchor).await.inspect_err(|_| intents.unanswered())?;
+        let answers = match delegation {
+            None => self.send_parts(parts, commit.anchor).await.map(Some),
+            Some((delegation, route)) => {
+                let (requests, asked): (Vec<Request>, Vec<Asked>) = parts.into_iter().map(|part| (part.request, part.of)).unzip();
+                let answers = Box::pin(self.send_delegated(delegation, at, (&route, requests))).await;
+                answers.map(|answers| answers.map(|answers| asked.into_iter().zip(answers.into_iter().map(Ok)).collect()))
+            }
+        };
+        let Some(answers) = answers.inspect_err(|_| intents.unanswered())? else {
+            intents.unanswered();
+            return Ok(Round::Again);
+        };
         self.stats.replications += 1;
         match take_answers(answers, at, intents)? {
             Some(round) => Ok(round),

@@ -15,12 +15,15 @@
 //! presumed (`optimistic_check`), and rows that it has guessed (`optimistic_read`). If the node that leads the writes' range also leads the ranges of these reads, it
 //! validates them first, and the whole commit is one trip. It is the same validation in the same order, at another place.
 //!
+//! If all writes lie in one other region, a node there validates and then writes (`delegated`).
+//!
 //! **Ranges that close timestamps ahead of the present** (`leaseholder/ahead`) accept writes only in the future, and that border moves on all the time.
 //! There the intents come first, at whatever timestamp they are given, and the reads are validated at that one.
 //!
 //! **A lost answer** is asked for again: a repeated write recognises its own work (C8). If the commit then fails, the first request is shut out before
 //! the client hears of it (`fence`). Only if nobody answers for too long is the outcome reported as unknown.
 
+mod delegated;
 mod fence;
 mod finish;
 mod intents;
@@ -30,8 +33,9 @@ mod progress;
 use std::time::Duration;
 
 use meridian_clock::Timestamp;
-use meridian_storage::{Key, Span};
+use meridian_storage::{Key, Span, Version};
 use smallvec::SmallVec;
+use tokio::time::Instant;
 
 pub(super) use self::finish::{Written, for_each_portion};
 use self::progress::{Cleanup, Progress};
@@ -42,6 +46,10 @@ use crate::router::{Backoff, unexpected};
 
 /// How far ahead of the present a commit that was pushed twice aims; doubled with every push.
 const AIM_AHEAD: Duration = Duration::from_millis(4);
+/// A commit that takes this long hands its contended row over (H1). A faster one would gain less than the extra proposal costs.
+const SLOW_COMMIT: Duration = Duration::from_millis(10);
+/// How far ahead of the present a pushed commit in another region aims at most.
+const FAR_AIM_MAX: Duration = Duration::from_millis(250);
 /// Rounds of staging before the transaction begins again.
 const ROUNDS_MAX: u32 = 60;
 /// Pushes after which a transaction whose reads are all in the range of its writes is no longer committed in one phase.
@@ -77,7 +85,8 @@ impl Txn {
         }
         let writes = self.writes()?;
         let bulk = self.bulk.take();
-        let anchor = match (&bulk, writes.first()) {
+        let (contended, begun) = (self.contended_write(&writes), Instant::now());
+        let anchor = match (&bulk, contended.or(writes.first())) {
             (Some(bulk), _) => bulk.anchor.clone(),
             (None, Some(first)) => first.key.clone(),
             (None, None) => return self.commit_without_writes().await,
@@ -97,12 +106,13 @@ impl Txn {
             keys: writes.iter().map(|w| w.key.clone()).collect(),
             many: commit.large,
             spans: bulk.as_ref().map_or_else(Vec::new, super::Bulk::spans),
-            under_way: Vec::new(),
+            ..Written::default()
         };
         let error = match outcome {
             Ok(at) => {
                 if progress.has_intents() {
-                    self.finish_behind(anchor.clone(), written(), Some(at));
+                    let hands_over = contended.is_some() && !commit.large && begun.elapsed() >= SLOW_COMMIT;
+                    self.finish_behind(anchor.clone(), Written { hands_over, ..written() }, Some(at));
                 } else {
                     self.keep_for_guesses(&writes, at);
                 }
@@ -132,6 +142,12 @@ impl Txn {
             Some(at) => Box::pin(self.settle_unanswered(&anchor, at, error)).await,
             None => Err(error),
         }
+    }
+
+    /// The write of the row for which this transaction has queued. The record goes into its range (H1).
+    fn contended_write<'w>(&self, writes: &'w [Write]) -> Option<&'w Write> {
+        let key = self.contended.as_ref().filter(|_| !self.wrote_bulk && self.gateway.router.all_know(Version::LARGE_CLUSTERS))?;
+        writes.iter().find(|write| write.key == *key)
     }
 
     /// A write that would not wait for a lock has met a conflict.
@@ -201,7 +217,7 @@ impl Txn {
         let &Commit { writes, anchor, .. } = commit;
         let mut at = self.read_ts.max(self.reads.newest_locked()).max(commit.highest).max(self.commit_floor);
         let mut one_phase = !commit.large && !self.is_ahead(self.hint);
-        let mut on_the_way = true;
+        let (mut on_the_way, mut may_delegate) = (true, true);
         let (mut backoff, mut pushes) = (Backoff::new(), 0);
         if self.long_reads {
             // In the step of a one-phase commit, writers would be kept out of all that was read for as long as it takes to read it again.
@@ -217,6 +233,8 @@ impl Txn {
             let groups = router.group(&writes.iter().map(|w| &w.key).collect::<SmallVec<[&Key; 4]>>()).await?;
             // A leaseholder elsewhere that closes timestamps ahead would only say so: a trip for nothing.
             one_phase &= !groups.first().is_some_and(|(route, _)| router.closes_ahead(route));
+            let (begun, delegate) = (Instant::now(), self.delegate_for(&groups, commit));
+            one_phase &= !delegate.is_some_and(|node| may_delegate && self.validation_takes_trip(node, &groups[0].0, at));
             if one_phase && groups.len() == 1 && !progress.has_intents() {
                 match self.one_phase(&groups[0].0, writes, at, &mut on_the_way, progress).await? {
                     Round::Committed(at) => return Ok(at),
@@ -229,7 +247,7 @@ impl Txn {
                     Round::Pushed(to) => {
                         // C9: two transactions that validate each other's writes would chase each other for ever. What a transaction relies on is the schema,
                         // which hardly anybody writes.
-                        at = to;
+                        at = if delegate.is_some() { to.max(self.after_arrival(begun.elapsed())) } else { to };
                         pushes += 1;
                         one_phase = pushes < ONE_PHASE_PUSHES && !self.reads.any_outside(&groups[0].0.span);
                         if !one_phase {
@@ -239,20 +257,13 @@ impl Txn {
                 }
                 continue;
             }
-            // A commit below the hint would be pushed; asking for it at once spares a round.
-            if !progress.is_staged() && !self.is_ahead(self.hint) {
-                at = at.max(self.hint);
+            if !progress.is_staged() {
+                at = at.max(self.first_aim(delegate.is_some()));
             }
-            if self.presumed.is_some() {
-                Box::pin(self.confirm_now()).await?;
-            }
-            self.renew_relied(at);
-            let reads = self.reads_at(at);
-            if !reads.is_empty() {
-                self.stats.validations += 1;
-                Box::pin(self.validate(reads, at)).await?;
-            }
-            match Box::pin(self.write_intents(groups, commit, at, progress)).await? {
+            self.check_session_locks(at)?;
+            let is_far = groups.iter().any(|(route, _)| router.distance(route).regions > 0);
+            let delegation = Box::pin(self.validate_before_intents(delegate.filter(|_| may_delegate), at)).await?;
+            match Box::pin(self.write_intents(groups, commit, at, progress, delegation)).await? {
                 Round::Committed(at) => return Ok(at),
                 Round::Pushed(to) => {
                     tracing::debug!(attempt = ?self.attempt, %at, %to, pushes, "a commit was pushed");
@@ -263,12 +274,34 @@ impl Txn {
                     } else if pushes > 0 {
                         at = at.max(self.gateway.clock.now().latest.plus(AIM_AHEAD * (1 << pushes.min(6))));
                     }
+                    if is_far && !commit.after_bulk_load {
+                        at = at.max(self.after_arrival(begun.elapsed()));
+                    }
                     pushes += 1;
                 }
-                Round::Again => backoff.pause_at(&router, anchor, "a range of this transaction's writes does not answer").await?,
+                Round::Again => {
+                    may_delegate = false;
+                    backoff.pause_at(&router, anchor, "a range of this transaction's writes does not answer").await?
+                }
             }
         }
         Err(RetryCause::PushedTooOften.at(anchor.clone()))
+    }
+
+    /// A timestamp for a round in another region that is `round_trip` away. It lies above the reads that arrive there before the request does,
+    /// and is past when the answer is back.
+    fn after_arrival(&self, round_trip: Duration) -> Timestamp {
+        self.gateway.clock.now().latest.plus((round_trip * 3 / 4).min(FAR_AIM_MAX))
+    }
+
+    /// Where the first round of intents aims. A commit below the hint would be pushed. So would one in another region, if other transactions
+    /// have used its rows since it began.
+    fn first_aim(&self, is_far: bool) -> Timestamp {
+        match self.far_delay {
+            _ if self.is_ahead(self.hint) => Timestamp::ZERO,
+            Some(delay) if is_far && self.hint > self.started && !self.wrote_bulk => self.hint.max(self.after_arrival(delay)),
+            _ => self.hint,
+        }
     }
 
     /// Whether a commit at `to` would be one in a range that closes timestamps ahead of the present.

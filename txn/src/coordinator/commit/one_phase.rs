@@ -40,6 +40,9 @@ impl Txn {
         let is_bounded = self.reads.relies_on_any() && !self.reads.any_outside(&route.span) && router.all_know(Version::SPILLED_WRITES);
         if is_bounded {
             self.renew_relied(self.gateway.clock.now().latest.max(at));
+            if let Some(delay) = self.far_delay {
+                self.renew_relied(self.after_arrival(delay));
+            }
         }
         self.renew_relied(at);
         // All reads that are not written, wherever; those here travel along, in case the leaseholder must push.

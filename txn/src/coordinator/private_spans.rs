@@ -1,0 +1,29 @@
+//! Reads of spans that only this transaction knows, such as a table that it has created. The write buffer answers them, and they need no locks.
+
+use meridian_storage::{Key, Span};
+
+use super::Txn;
+use crate::api::{Get, Got, KvError, Page, Scan};
+use crate::leaseholder::rest;
+
+impl Txn {
+    /// The private span that contains `key`, unless writes may have left the buffer.
+    pub(super) fn private_span(&self, key: &Key) -> Option<Span> {
+        let (start, end) = self.private_spans.range::<Key, _>(..=key).next_back()?;
+        (key < end && self.bulk.is_none() && !self.wrote_bulk).then(|| Span { start: start.clone(), end: end.clone() })
+    }
+
+    pub(super) fn get_private(&self, get: &Get) -> Option<Got> {
+        self.private_span(&get.key).map(|_| Got::Value(self.buffer.visible(&get.key, get.lock.is_some()).cloned().flatten()))
+    }
+
+    pub(super) fn scan_private(&self, scan: &Scan) -> Result<Option<Page>, KvError> {
+        if scan.span.is_empty() || self.private_span(&scan.span.start).is_none_or(|span| !span.covers(&scan.span)) {
+            return Ok(None);
+        }
+        let (own, mut page) = (self.own_writes(&scan.span, scan.direction, scan.lock.is_some(), &[]), Page::default());
+        let last = self.overlay(scan, own, Vec::new(), false, &mut page)?;
+        page.resume = last.and_then(|last| rest(&scan.span, scan.direction, &last)).filter(|span| !span.is_empty());
+        Ok(Some(page))
+    }
+}
