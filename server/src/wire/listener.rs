@@ -349,7 +349,7 @@ impl SqlListener {
 
     /// What a login is checked against. Both are looked up whether there is such a user or not, so that the time tells nothing.
     async fn credentials(&self, user: &str) -> Result<(Option<Login>, LoginSecret)> {
-        let secret = self.login_secret.get_or_try_init(|| self.database.catalog.login_secret(rand::rng().random())).await?;
+        let secret = self.login_secret.get_or_try_init(|| self.database.login_secret(rand::rng().random())).await?;
         Ok((self.database.login(user).await?, secret.clone()))
     }
 

@@ -107,7 +107,7 @@ impl CatalogChanges {
         self.touched.contains(&(kind, oid))
     }
 
-    pub(super) fn has_created(&self, kind: Kind, oid: Oid) -> bool {
+    pub fn has_created(&self, kind: Kind, oid: Oid) -> bool {
         self.created.contains(&(kind, oid))
     }
 

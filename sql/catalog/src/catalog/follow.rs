@@ -160,6 +160,12 @@ impl CatalogStore {
             if let Err(error) = self.snapshot_at(self.kv.now()).await {
                 tracing::debug!(%error, "a new version of the catalog is left to the next statement");
             }
+            if self.latest().databases.values().any(|database| database.regions.is_some())
+                && self.kv.nodes().len() > 1
+                && let Err(error) = self.reserve_oids_ahead().await
+            {
+                tracing::debug!(%error, "the next schema change reserves its OIDs itself");
+            }
         }
     }
 

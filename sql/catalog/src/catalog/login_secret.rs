@@ -4,7 +4,7 @@
 //! a true one would be, and nobody outside can tell it from one. The secret is laid down by the first node that needs it, and never changes.
 
 use meridian_storage::Key;
-use meridian_txn::api::{Columns, Expect, Get, Got};
+use meridian_txn::api::{Columns, Expect, Get, Got, KvTxn};
 use sha2::{Digest, Sha256};
 
 use super::keys::{CATALOG_STORAGE, table_prefix};
@@ -19,6 +19,14 @@ const SALT_BYTES: usize = 16;
 pub struct LoginSecret([u8; 32]);
 
 impl LoginSecret {
+    /// The stored secret, if the cluster has one.
+    pub async fn read(txn: &mut dyn KvTxn) -> Result<Option<LoginSecret>> {
+        let got = txn.get(vec![Get { key: secret_key(), columns: Columns::All, lock: None }]).await?.pop();
+        let Some(Got::Value(Some(stored))) = got else { return Ok(None) };
+        let secret = stored[..].try_into().map_err(|_| SqlError::new(SqlState::DATA_CORRUPTED, "the login secret has a wrong length"))?;
+        Ok(Some(LoginSecret(secret)))
+    }
+
     /// The salt of a user that has none.
     pub fn salt_of(&self, user: &str) -> Vec<u8> {
         let digest = Sha256::new().chain_update(self.0).chain_update(user).finalize();
@@ -37,12 +45,8 @@ impl CatalogStore {
     pub async fn login_secret(&self, fresh: [u8; 32]) -> Result<LoginSecret> {
         self.internal(move |txn| {
             Box::pin(async move {
-                let got = txn.get(vec![Get { key: secret_key(), columns: Columns::All, lock: None }]).await?.pop();
-                if let Some(Got::Value(Some(stored))) = got {
-                    return match <[u8; 32]>::try_from(&stored[..]) {
-                        Ok(secret) => Ok(LoginSecret(secret)),
-                        Err(_) => Err(SqlError::new(SqlState::DATA_CORRUPTED, "the login secret has a wrong length")),
-                    };
+                if let Some(secret) = LoginSecret::read(txn).await? {
+                    return Ok(secret);
                 }
                 txn.put(secret_key(), fresh.to_vec().into(), Expect::AsRead)?;
                 Ok(LoginSecret(fresh))

@@ -271,6 +271,18 @@ impl CatalogStore {
         }
     }
 
+    /// Reserves this gateway's next OIDs before a statement needs them, which would take it several trips in a far region.
+    pub(super) async fn reserve_oids_ahead(&self) -> Result<()> {
+        let (next, end) = *self.oids.lock();
+        if end - next < OID_BLOCK / 4 {
+            let start = self.reserve_oids(OID_BLOCK, Oid::MAX).await?;
+            let mut block = self.oids.lock();
+            // The OIDs of a gateway ascend, and a statement may have reserved later ones meanwhile.
+            *block = (*block).max((start, start + OID_BLOCK));
+        }
+        Ok(())
+    }
+
     /// Takes `count` OIDs below `limit` from the counter. Returns the first.
     pub(super) async fn reserve_oids(&self, count: u32, limit: Oid) -> Result<Oid> {
         self.internal(|txn| {

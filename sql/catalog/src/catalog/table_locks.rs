@@ -218,9 +218,11 @@ pub fn needed(catalog: &CatalogSnapshot, wanted: &[Wanted]) -> Arc<[Lock]> {
 /// Whether a foreign key of `child` changes its rows with those of `parent`.
 pub(super) fn is_written_with(catalog: &CatalogSnapshot, child: Oid, parent: Oid) -> bool {
     let acts = |action: ReferentialAction| !matches!(action, ReferentialAction::NoAction | ReferentialAction::Restrict);
-    catalog.relations.get(&child).and_then(|child| child.table()).is_some_and(|child| {
-        child.foreign_keys.iter().any(|key| key.referenced_table == parent && (acts(key.on_delete) || acts(key.on_update)))
-    })
+    let Some(child) = catalog.relations.get(&child) else { return false };
+    child.region_key().is_some_and(|(_, key)| key.referenced_table == parent)
+        || child.table().is_some_and(|child| {
+            child.foreign_keys.iter().any(|key| key.referenced_table == parent && (acts(key.on_delete) || acts(key.on_update)))
+        })
 }
 
 /// The relations that the transaction of this catalog has made, changed or dropped.

@@ -102,6 +102,16 @@ pub trait ExecutorFunctions: Send {
         None
     }
 
+    /// The transaction's locks at the gateways, if the session lends them.
+    fn object_locks(&mut self) -> Option<&mut meridian_txn::api::ObjectLocks> {
+        None
+    }
+
+    /// A timestamp from which on the rows satisfy the constraints of the statement's catalog. `None`: the transaction has changed that catalog.
+    fn validated_since(&self) -> Option<meridian_clock::Timestamp> {
+        None
+    }
+
     /// Takes the lock on a sequence that `nextval` or `setval` is about to change, if that needs no wait. `false`: call [`Self::lock_sequence`].
     fn try_lock_sequence(&mut self, _sequence: Oid) -> bool {
         true

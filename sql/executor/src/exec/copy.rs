@@ -49,6 +49,8 @@ pub struct BulkWriter {
     lines: Vec<Line>,
     /// The rows themselves, until it is known that there are many.
     rows: Vec<Vec<Datum>>,
+    /// If the table has a region key: the rows whose parents have not been looked up yet, with their lines and their bytes.
+    unplaced: Option<(Vec<Line>, Vec<Vec<Datum>>, usize)>,
     /// From then on their entries, by index.
     packs: Vec<PackWriter>,
     bytes: usize,
@@ -78,11 +80,43 @@ impl BulkWriter {
         }
         let (lines, rows, recent) = (Vec::new(), Vec::new(), VecDeque::new());
         let packs = spans.iter().map(|_| PackWriter::default()).collect();
-        Ok(BulkWriter { writer, checks, spans, lines, rows, packs, bytes: 0, written: 0, keep, laying: false, recent })
+        Ok(BulkWriter {
+            writer,
+            checks,
+            spans,
+            lines,
+            rows,
+            unplaced: relation.region_key().map(|_| Default::default()),
+            packs,
+            bytes: 0,
+            written: 0,
+            keep,
+            laying: false,
+            recent,
+        })
     }
 
     /// Adds a full row: all columns in descriptor order, defaults filled in. It may be left empty. `true`: [`BulkWriter::flush`] is due.
     pub fn push(&mut self, line: Line, row: &mut Vec<Datum>, cx: &mut ExecContext<'_>) -> Result<bool> {
+        let Some((lines, rows, bytes)) = &mut self.unplaced else { return self.add(line, row, cx) };
+        *bytes += value::row_size(row);
+        lines.push(line);
+        rows.push(std::mem::take(row));
+        Ok(rows.len() >= thresholds::BULK_LOAD_ROWS.get() || *bytes >= BATCH_BYTES)
+    }
+
+    /// Gives the waiting rows the regions of their parents, and adds them. `true`: a batch is full.
+    async fn place(&mut self, cx: &mut ExecContext<'_>) -> Result<bool> {
+        let Some((lines, mut rows, _)) = self.unplaced.as_mut().map(std::mem::take) else { return Ok(true) };
+        fk::region_key::place_new(&self.writer.relation, &mut rows, cx).await?;
+        let mut is_full = false;
+        for (line, mut row) in lines.into_iter().zip(rows) {
+            is_full |= self.add(line, &mut row, cx).map_err(|error| self.at_line(error, line))?;
+        }
+        Ok(is_full)
+    }
+
+    fn add(&mut self, line: Line, row: &mut Vec<Datum>, cx: &mut ExecContext<'_>) -> Result<bool> {
         check_row(&self.writer.relation, &self.checks, row, cx)?;
         fk::note_insert(&self.writer.relation, row, cx)?;
         self.lines.push(line);
@@ -105,6 +139,9 @@ impl BulkWriter {
     }
 
     async fn write_batch(&mut self, cx: &mut ExecContext<'_>) -> Result<()> {
+        if !self.place(cx).await? {
+            return Ok(());
+        }
         self.writer.prepare(cx).await?;
         if !self.laying && self.spans.iter().all(|span| cx.txn.can_lay(span)) {
             self.laying = true;
@@ -200,6 +237,7 @@ impl BulkWriter {
 
     /// Writes what is buffered, and waits for what is on its way. Answers the number of rows. Foreign keys are checked when the statement ends.
     pub async fn finish(mut self, cx: &mut ExecContext<'_>) -> Result<u64> {
+        self.place(cx).await?;
         self.write_out(cx).await?;
         if let Err(error) = cx.cancel.run(cx.txn.settle_laid()).await? {
             return Err(self.failed(error, cx));

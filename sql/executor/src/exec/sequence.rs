@@ -26,6 +26,7 @@ use super::context::{ExecContext, kv_error};
 use super::{snapshot, transaction_id, walk};
 use crate::catalog::descriptor::{Oid, RelationDescriptor, RelationKind, SequenceDescriptor};
 use crate::catalog::keys::sequence_key;
+use crate::catalog::locality::regional_sequence::Counters;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::FunctionDef;
 use crate::plan::expr::Expr;
@@ -270,13 +271,20 @@ fn at_its_end(relation: &RelationDescriptor, sequence: &SequenceDescriptor) -> S
     SqlError::new(SqlState::SEQUENCE_LIMIT_EXCEEDED, message)
 }
 
+/// The counter that this session draws a sequence's values from, and how it counts.
+fn counter_of(relation: &RelationDescriptor, cx: &ExecContext<'_>) -> Result<(Key, CountRule)> {
+    let counters = Counters::of(relation);
+    let home = if counters.regions.is_empty() { None } else { super::fk::regional::home(relation, cx) };
+    Ok(counters.for_region(home, rule_of(sequence_of(relation)?)))
+}
+
 async fn nextval(oid: Oid, cx: &mut ExecContext<'_>) -> Result<i64> {
     let relation = cx.relation(oid)?;
     let sequence = sequence_of(&relation)?;
     check_writable("nextval", &relation, cx)?;
-    let key = sequence_key(oid);
+    let (key, rule) = counter_of(&relation, cx)?;
     if let Some(own) = cx.txn.own_write(&key) {
-        let value = nextval_of_own(&relation, sequence, key, own, cx).await?;
+        let value = nextval_of_own(&relation, sequence, (key, rule), own, cx).await?;
         cx.sequences.gave(oid, value);
         return Ok(value);
     }
@@ -284,7 +292,7 @@ async fn nextval(oid: Oid, cx: &mut ExecContext<'_>) -> Result<i64> {
     let value = match cached.and_then(Cached::next) {
         Some(value) => value,
         None => {
-            let mut taken = take(&relation, sequence, &key, cx).await?;
+            let mut taken = take(&relation, sequence, (&key, rule), cx).await?;
             let first = taken.next().ok_or_else(|| SqlError::internal("no number in a grant"))?;
             if taken.numbers.count > taken.cache && !cx.sequences.ahead.contains(&oid) {
                 cx.sequences.ahead.push(oid);
@@ -301,11 +309,10 @@ async fn nextval(oid: Oid, cx: &mut ExecContext<'_>) -> Result<i64> {
 async fn nextval_of_own(
     relation: &RelationDescriptor,
     sequence: &SequenceDescriptor,
-    key: Key,
+    (key, rule): (Key, CountRule),
     own: Option<Bytes>,
     cx: &mut ExecContext<'_>,
 ) -> Result<i64> {
-    let rule = rule_of(sequence);
     let state = own.map(|row| CountState::decode(&row)).transpose().map_err(kv_error)?.unwrap_or_else(|| CountState::fresh(&rule));
     let next = rule.numbers(state, 1).ok_or_else(|| at_its_end(relation, sequence))?;
     cx.sequences.forget(relation.id);
@@ -314,8 +321,13 @@ async fn nextval_of_own(
 }
 
 /// Takes numbers for the rows in hand, a multiple of CACHE.
-async fn take(relation: &RelationDescriptor, sequence: &SequenceDescriptor, key: &Key, cx: &mut ExecContext<'_>) -> Result<Cached> {
-    let (rule, cache) = (rule_of(sequence), sequence.cache.max(1).unsigned_abs());
+async fn take(
+    relation: &RelationDescriptor,
+    sequence: &SequenceDescriptor,
+    (key, rule): (&Key, CountRule),
+    cx: &mut ExecContext<'_>,
+) -> Result<Cached> {
+    let cache = sequence.cache.max(1).unsigned_abs();
     let (numbers, grant) = if cx.kv.version().allows(Version::NEGOTIATED) {
         let rows = cx.state.rows_to_come.saturating_add(1).min(NUMBERS_MAX);
         let wanted = rows.div_ceil(cache).saturating_mul(cache);
@@ -329,7 +341,7 @@ async fn take(relation: &RelationDescriptor, sequence: &SequenceDescriptor, key:
             let state = stored.unwrap_or_else(|| CountState::fresh(&rule));
             let numbers = rule.numbers(state, cache).ok_or_else(|| at_its_end(relation, sequence))?;
             taken = Some(numbers);
-            Ok(rule.after(&numbers))
+            Ok(vec![(key.clone(), rule.after(&numbers))])
         })
         .await?;
         (taken.ok_or_else(|| SqlError::internal("a sequence was advanced by nothing"))?, None)
@@ -342,9 +354,11 @@ pub async fn give_back(cx: &mut ExecContext<'_>) {
     while let Some(oid) = cx.sequences.ahead.pop() {
         let Some(cached) = cx.sequences.cached.get_mut(&oid) else { continue };
         let (unused, grant) = (cached.trim(), cached.grant);
-        if let Some(grant) = grant.filter(|_| unused > 0) {
+        if let Some(grant) = grant.filter(|_| unused > 0)
+            && let Ok((key, _)) = cx.relation(oid).and_then(|relation| counter_of(&relation, cx))
+        {
             // Given up with the statement: what does not return is a gap.
-            let _ = cx.cancel.run(cx.kv.give_back(&sequence_key(oid), &grant, unused)).await;
+            let _ = cx.cancel.run(cx.kv.give_back(&key, &grant, unused)).await;
         }
     }
 }
@@ -359,10 +373,10 @@ async fn setval(oid: Oid, value: i64, called: bool, cx: &mut ExecContext<'_>) ->
             format!("setval: value {value} is out of bounds for sequence \"{}\" ({}..{})", relation.name, sequence.min, sequence.max),
         ));
     }
-    let (key, state) = (sequence_key(oid), CountState { last: value, called });
+    let (key, rows) = (sequence_key(oid), Counters::of(&relation).rows(CountState { last: value, called }));
     match cx.txn.own_write(&key) {
-        Some(_) => cx.put(key, state.encode(), Expect::AsRead)?,
-        None => change(&key, cx, &mut |_| Ok(state)).await?,
+        Some(_) => rows.into_iter().try_for_each(|(key, state)| cx.put(key, state.encode(), Expect::AsRead))?,
+        None => change(&key, cx, &mut |_| Ok(rows.clone())).await?,
     }
     cx.sequences.forget(oid);
     if called {
@@ -371,11 +385,13 @@ async fn setval(oid: Oid, value: i64, called: bool, cx: &mut ExecContext<'_>) ->
     Ok(Datum::Int8(value))
 }
 
-/// Changes a sequence's state in a transaction of its own.
+type CounterRows = Vec<(Key, CountState)>;
+
+/// Changes a sequence's state in a transaction of its own. `compute` gives its new rows from the one at `key`.
 async fn change(
     key: &Key,
     cx: &mut ExecContext<'_>,
-    compute: &mut (dyn FnMut(Option<CountState>) -> Result<CountState> + Send),
+    compute: &mut (dyn FnMut(Option<CountState>) -> Result<CounterRows> + Send),
 ) -> Result<()> {
     let mut txn = cx.kv.begin(TxnOptions { session: SessionId(cx.session.backend_pid), ..TxnOptions::default() });
     let lock = Some(Locking { strength: LockStrength::Update, wait: LockWait::Block(cx.lock_timeout) });
@@ -396,8 +412,9 @@ async fn change(
             }
             Err(error) => return Err(kv_error(error)),
         };
-        let state = compute(stored.map(|row| CountState::decode(&row)).transpose().map_err(kv_error)?)?;
-        txn.put(key.clone(), state.encode(), Expect::AsRead).map_err(kv_error)?;
+        for (key, state) in compute(stored.map(|row| CountState::decode(&row)).transpose().map_err(kv_error)?)? {
+            txn.put(key, state.encode(), Expect::AsRead).map_err(kv_error)?;
+        }
         // Not to be cancelled half-way: a commit given up on may still have happened.
         match txn.commit().await {
             Ok(_) => return Ok(()),

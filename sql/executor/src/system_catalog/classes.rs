@@ -9,8 +9,8 @@ use super::toast;
 use super::view::{shown_columns, shown_indexes};
 use crate::catalog::advice::ReplicaIdentity;
 use crate::catalog::collation;
-use crate::catalog::colocation;
 use crate::catalog::descriptor::*;
+use crate::catalog::locality::parameters::is_internal;
 use crate::error::Result;
 use crate::rights::{AclItem, Privileges, RowSecurity};
 use crate::types::{DataType, Datum};
@@ -116,9 +116,7 @@ fn method_oid(index: &IndexDescriptor) -> Oid {
 /// `{fillfactor=70,…}`
 pub(super) fn options(options: &[StorageOption]) -> Datum {
     // The row of the TOAST table has these.
-    let own = options.iter().filter(|option| {
-        !option.0.starts_with("toast.") && !colocation::is_hidden(option) && !crate::catalog::vector_index::is_codebook(option)
-    });
+    let own = options.iter().filter(|option| !option.0.starts_with("toast.") && !is_internal(&option.0));
     let shown: Vec<String> = own.map(|(name, value)| format!("{name}={value}")).collect();
     if shown.is_empty() { Datum::Null } else { array(DataType::TEXT, shown) }
 }
@@ -409,7 +407,7 @@ pub async fn pg_sequences(cx: &Cx<'_>) -> Result<Vec<Row>> {
     for (r, s) in cx.sequences() {
         let last = match cx.rights().on_relation(r, seen).is_empty() {
             true => None,
-            false => cx.extras.sequence(r.id).await?.and_then(|s| s.called.then_some(s.last)),
+            false => cx.extras.sequence_of(r).await?.and_then(|s| s.called.then_some(s.last)),
         };
         let (schema, owner) = (cx.view.schema_name(r.schema), cx.view.role_name(r.owner));
         out.push(row![schema, &r.name, owner, s.ty, s.start, s.min, s.max, s.increment, s.cycle, s.cache, last]);
@@ -421,7 +419,7 @@ pub async fn pg_sequences(cx: &Cx<'_>) -> Result<Vec<Row>> {
 pub async fn sequence_states(cx: &Cx<'_>) -> Result<Vec<Row>> {
     let mut out = vec![];
     for (r, s) in cx.sequences() {
-        let state = cx.extras.sequence(r.id).await?.unwrap_or(SequenceInfo { last: s.start, called: false, ahead: 0 });
+        let state = cx.extras.sequence_of(r).await?.unwrap_or(SequenceInfo { last: s.start, called: false, ahead: 0 });
         out.push(row![r.id, state.last, state.ahead, state.called]);
     }
     Ok(out)

@@ -114,8 +114,9 @@ fn create_table(view: &View, stored: &RelationDescriptor, table: &TableDescripto
     if let Some(key) = view.partition_key(stored.id) {
         text += &format!(" PARTITION BY {key}");
     }
-    if !stored.options.is_empty() {
-        let options: Vec<String> = stored.options.iter().map(|(name, value)| format!("{name} = {}", quote_literal(value))).collect();
+    let shown = stored.options.iter().filter(|(name, _)| !crate::catalog::locality::parameters::is_internal(name));
+    let options: Vec<String> = shown.map(|(name, value)| format!("{name} = {}", quote_literal(value))).collect();
+    if !options.is_empty() {
         text += &format!(" WITH ({})", options.join(", "));
     }
     if stored.on_commit == OnCommit::DeleteRows {

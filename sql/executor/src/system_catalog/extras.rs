@@ -224,4 +224,8 @@ pub trait SystemExtras: Send + Sync {
     }
     /// Where a sequence stands, `None` if it was never used.
     async fn sequence(&self, sequence: Oid) -> Result<Option<SequenceInfo>>;
+    /// The same for a sequence that may have a counter in each region.
+    async fn sequence_of(&self, sequence: &crate::catalog::descriptor::RelationDescriptor) -> Result<Option<SequenceInfo>> {
+        self.sequence(sequence.id).await
+    }
 }

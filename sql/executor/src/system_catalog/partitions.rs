@@ -60,6 +60,9 @@ impl View {
                 None => partition::as_declared(relation),
             };
             let regions = || self.catalog.databases.get(&relation.database)?.regions.as_ref();
+            if !matches!(self.region_display, RegionDisplay::Localities) {
+                shown.options.retain(|(name, _)| !parameters::OF_ROWS.contains(&name.as_str()));
+            }
             match self.region_display {
                 RegionDisplay::Nothing => {}
                 RegionDisplay::Columns => {

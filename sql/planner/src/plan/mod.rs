@@ -34,12 +34,14 @@ pub mod modifier;
 pub mod node;
 pub mod optimize;
 mod padding;
+pub mod region_key;
 pub mod routine;
 pub mod same;
 pub mod sequence;
 pub mod signature;
 mod size;
 pub mod system_column;
+pub mod trips;
 pub mod walk;
 pub mod weight;
 

@@ -1,9 +1,10 @@
-//! `WITH (…)` of tables and indexes. But for those of ANALYZE, co-location, row TTL and vector indexes, the parameters advise a storage engine that is not ours: they are kept for who dumps the schema, if PostgreSQL would
+//! `WITH (…)` of tables and indexes. But for those of ANALYZE, co-location, regions, row TTL and vector indexes, the parameters advise a storage engine that is not ours: they are kept for who dumps the schema, if PostgreSQL would
 //! take them.
 
 use super::{DdlRun, colocation};
 use crate::catalog::colocation::{COLUMN_OPTION, COUNT_MAX, COUNT_OPTION};
 use crate::catalog::descriptor::StorageOption;
+use crate::catalog::locality::{parameters, region_key, regional_sequence};
 use crate::catalog::row_ttl;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::Parameter;
@@ -27,6 +28,8 @@ const FILL: Values = Whole(10, 100);
 const TABLE: &[(&str, Values)] = &[
     (COLUMN_OPTION, Text),
     (COUNT_OPTION, Whole(1, COUNT_MAX as i64)),
+    (region_key::PARAMETER, Text),
+    (regional_sequence::PARAMETER, Flag),
     (row_ttl::ENABLED, Flag),
     (row_ttl::EXPIRE_AFTER, Text),
     (row_ttl::EXPRESSION, Text),
@@ -165,6 +168,7 @@ impl DdlRun<'_> {
         check_all(&kept, method)?;
         let has_effect = |name: &str| {
             OF_ANALYZE.contains(&name)
+                || parameters::OF_ROWS.contains(&name)
                 || matches!(name, "lists" | "m" | "ef_construction")
                 || colocation::is_parameter(name)
                 || row_ttl::is_parameter(name)

@@ -165,6 +165,9 @@ impl Session {
 
     /// Makes the transaction's catalog that of its snapshot.
     async fn follow_snapshot(&mut self) -> Result<Arc<CatalogSnapshot>> {
+        if self.txn.as_ref().and_then(|txn| txn.staleness).is_some_and(|staleness| !staleness.is_chosen) {
+            Box::pin(self.choose_stale_snapshot()).await;
+        }
         let Some(txn) = &mut self.txn else { return Err(SqlError::internal("no transaction")) };
         let (store, at, accesses) = (&self.db.catalog, txn.kv.read_timestamp(), txn.kv.accesses());
         let shared = match store.current(txn.kv.as_mut()) {

@@ -70,7 +70,7 @@ impl Session {
             // Looked up again for the snapshot.
             catalog_at: _, view: _, granted: _, looks: _,
             // Only the client's transaction commands change these.
-            explicit: _, failed: _, isolation: _, level: _, deferrable: _, start_micros: _, in_the_past: _, only_planned: _,
+            explicit: _, failed: _, isolation: _, level: _, deferrable: _, start_micros: _, in_the_past: _, staleness: _, only_planned: _,
             // Set for one statement.
             ddl: _, portal_snapshot: _, portal_follows_settings: _,
             // An estimate for ANALYZE.
@@ -122,7 +122,9 @@ impl Session {
             // Only the begin and the end of a transaction change these.
             temporary: _, settings_at_begin: _,
             // Derived from other state.
-            with_temporary: _, deadlock_timeout: _, transaction_commands: _,
+            with_temporary: _, database_spans: _, deadlock_timeout: _, transaction_commands: _,
+            // Each try of a schema change has its own.
+            altered: _,
             // They hold for all tries of a statement.
             db: _, pid: _, database: _, cancel: _, deadlines: _, limits: _, in_pipeline: _, is_monitoring: _, trace_parent: _, transactions: _, replication: _,
         } = self;

@@ -9,6 +9,9 @@
 //! must commit with the index, only CONCURRENTLY builds online.
 
 mod contended_rows;
+mod new_tables;
+mod row_placement;
+mod sequences;
 mod vector_index;
 
 use std::sync::Arc;
@@ -16,7 +19,7 @@ use std::sync::Arc;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use meridian_storage::{Key, Span, Version};
-use meridian_txn::api::{CountState, Expect, LockMode, ObjectLocks, Queueing, SessionId};
+use meridian_txn::api::{LockMode, ObjectLocks, Queueing, SessionId};
 
 use super::Session;
 use super::analyze::SessionAnalyzer;
@@ -25,20 +28,20 @@ use super::database::SqlCounters;
 use super::ddl_locks::{DdlLocking, runs_query};
 use super::ddl_retry::Tries;
 use super::event_triggers::WatchedCommand;
-use super::extras::standing;
 use super::logical_replication::remove_slots_of;
 use super::retry::{RetryPoint, forced_conflict, is_conflict};
 use super::run::Commit;
 use super::transaction::BeginOptions;
 use super::upkeep::pin;
-use crate::catalog::descriptor::{IndexState, Oid, RelationDescriptor, RelationKind, SequenceDescriptor};
+use crate::catalog::descriptor::{IndexState, Oid, RelationDescriptor, StorageOption};
+use crate::catalog::object_locks;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::store::{CatalogChanges, Descriptor};
 use crate::catalog::trigger::TriggerTiming;
 use crate::catalog::uses::{self, Recorder, Uses};
 use crate::catalog::xmin::XminTracking;
-use crate::catalog::{keys, object_locks};
-use crate::ddl::{CodebookChange, DdlRun, Job, JobError, NamedObjects, VALUES, command_tag, duplicates, may_stand_at, pass};
+use crate::ddl::regions::Altered;
+use crate::ddl::{CodebookChange, DdlRun, Job, JobError, NamedObjects, VALUES, command_tag, duplicates, pass};
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::backfill::{Chunk, backfill_chunk, fill, fill_inside, table_span};
 use crate::front::statement::{CreateIndex, ReplicationStatement};
@@ -132,7 +135,9 @@ impl Session {
             notices.clear();
             let outside = self.env.routines.retries_outside;
             self.env.routines.retries_outside |= whole;
+            let altered_outside = self.altered.replace(Altered::new());
             let outcome = self.ddl_once(ddl, text, point.as_deref(), tries, notices).await;
+            self.altered = altered_outside;
             self.env.routines.retries_outside = outside;
             let error = match outcome {
                 Ok(done) => return Ok(done),
@@ -205,7 +210,7 @@ impl Session {
                 self.note_tables(&changed.jobs, tries).await?;
             }
             let last = changed.jobs.iter().rposition(Job::reads_rows);
-            let ends = whole && n + 1 == steps.len() && !self.has_temporary() && watched.is_none();
+            let ends = whole && n + 1 == steps.len() && !self.has_temporary() && watched.is_none() && !self.alters_row_placement();
             for (at, job) in changed.jobs.into_iter().enumerate() {
                 if let (Some(command), Job::Rewrite { table, .. }) = (&watched, &job) {
                     Box::pin(self.announce_rewrite(command, step, *table)).await?;
@@ -215,6 +220,9 @@ impl Session {
             if changed.skipped {
                 break;
             }
+        }
+        if self.alters_row_placement() {
+            self.settle_row_placement(notices).boxed().await?;
         }
         self.fire_truncate_triggers(ddl, TriggerTiming::After).await?;
         self.lock_altered().await?;
@@ -330,7 +338,9 @@ impl Session {
             break (changed, changes, uses);
         };
         let (db, with_dropped_values) = (self.db.clone(), super::dropped_values::tables(&changed.before, &changes));
+        self.note_altered(&changed, &changes);
         let txn = self.transaction();
+        new_tables::new_spans(&changed.before, &changes).into_iter().for_each(|span| txn.kv.declare_private(span));
         changes.prepare_ranges(&*db.kv, txn.kv.as_mut()).await?;
         let snapshot = changes.flush(txn.kv.as_mut()).await?;
         if !txn.leased {
@@ -352,7 +362,8 @@ impl Session {
     /// Takes the locks of a step. Answers whether the step has to run again, on a newer catalog.
     async fn lock_change(&mut self, before: &CatalogSnapshot, changes: &CatalogChanges, uses: &Uses, jobs: &[Job]) -> Result<bool> {
         let locking = self.transaction().ddl;
-        let locks = locking.locks(before, changes, uses, jobs);
+        let mut locks = locking.locks(before, changes, uses, jobs);
+        new_tables::skip_index_names(&mut locks, before, changes);
         if self.lock_objects(&locks, self.lock_wait(), locking.queueing).await? {
             return Ok(true);
         }
@@ -464,13 +475,7 @@ impl Session {
             Job::BecomePartition { table, parent } => _ = self.change_catalog(Change::BecomePartition { table, parent }).await?,
             Job::LeaveTable { partition, copy } => _ = self.change_catalog(Change::LeaveTable { partition, copy }).await?,
             Job::Regions(statement) => _ = self.change_catalog(Change::Statement(&Ddl::Regions(statement))).await?,
-            Job::ResetSequence { sequence, last } => {
-                let catalog = self.catalog().await?;
-                let Some(descriptor) = sequence_in(&catalog, sequence) else { return Ok(0) };
-                let state = CountState { last: last.unwrap_or(descriptor.start), called: false };
-                self.env.sequences.forget(sequence);
-                self.transaction().kv.put(keys::sequence_key(sequence), state.encode(), Expect::AsRead)?;
-            }
+            Job::ResetSequence { sequence, last } => self.reset_sequence(sequence, last).await?,
             Job::CheckRoutine { routine, before } => Box::pin(self.check_routine(routine, before)).await?,
             Job::KeepSequence { sequence, start } => self.keep_sequence(sequence, start).await?,
         }
@@ -505,21 +510,6 @@ impl Session {
             None => self.env.functions.statistics.monitor().forget_written(&written_by_user),
         }
         Ok(running.execution.affected())
-    }
-
-    async fn keep_sequence(&mut self, sequence: Oid, start: i64) -> Result<()> {
-        let (catalog, key) = (self.catalog().await?, keys::sequence_key(sequence));
-        let Some(descriptor) = sequence_in(&catalog, sequence) else { return Ok(()) };
-        let state = match self.transaction().kv.own_write(&key) {
-            Some(own) => own.map(|row| CountState::decode(&row)).transpose()?,
-            None => standing(&*self.db.kv, sequence).await?.state,
-        };
-        may_stand_at(descriptor, state.map_or(start, |state| state.last))?;
-        if state.is_none() && start != descriptor.start {
-            let state = CountState { last: start, called: false };
-            self.transaction().kv.put(key, state.encode(), Expect::AsRead)?;
-        }
-        Ok(())
     }
 
     /// All rows of a table, as what is left to index at the beginning.
@@ -844,6 +834,8 @@ impl DdlRun<'_> {
             Change::RemoveUnfilled { table, index } => self.remove_unfilled_index(table, index),
             Change::MarkPadded { table } => Box::pin(self.conform_padded_columns(table)).await?,
             Change::Codebook(table, change) => Box::pin(self.change_codebook(table, change)).await?,
+            Change::RegionKeys(altered) => self.settle_region_keys(altered)?,
+            Change::StoreOption(relation, option) => self.store_option(relation, option)?,
             Change::DiscardTemporary => Box::pin(self.discard_temporary_schema()).await?,
             Change::Discard(relations) => Box::pin(self.discard(&relations)).await?,
         }
@@ -883,6 +875,10 @@ pub(super) enum Change<'a> {
     MarkPadded { table: Oid },
     /// A vector index of a table gets other centroids.
     Codebook(Oid, CodebookChange),
+    /// The end of a statement that has changed these relations.
+    RegionKeys(&'a Altered),
+    /// A relation gets an internal option.
+    StoreOption(Oid, StorageOption),
     /// All temporary objects go, and what depends on them.
     DiscardTemporary,
     /// These go without a word, and what depends on them.
@@ -933,13 +929,6 @@ fn of_the_original(error: SqlError, catalog: &CatalogSnapshot, table: Oid, scrat
         .detail(detail)
         .of_relation(catalog, relation)
         .constraint(index)
-}
-
-fn sequence_in(catalog: &CatalogSnapshot, oid: Oid) -> Option<&SequenceDescriptor> {
-    match &catalog.relations.get(&oid)?.kind {
-        RelationKind::Sequence(sequence) => Some(sequence),
-        _ => None,
-    }
 }
 
 fn job_error(error: JobError, values: &str, catalog: &CatalogSnapshot) -> SqlError {

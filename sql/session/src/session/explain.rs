@@ -21,6 +21,7 @@ use crate::exec::NodeStats;
 use crate::front::{ExplainFormat, ExplainOptions, Parsed, Statement};
 use crate::plan::explain::{self, Around, FigureSource, Figures, no_figures};
 use crate::plan::node::{Node, Plan};
+use crate::plan::trips::{self, TripEstimate};
 use crate::types::{DataType, Datum};
 
 /// The one column of the result.
@@ -32,6 +33,13 @@ impl Session {
     /// What the open transaction has waited for so far.
     fn trips(&self) -> Trips {
         self.txn.as_ref().map_or_else(Trips::default, |txn| txn.kv.stats().trips)
+    }
+
+    /// `None` unless the database and the gateway have regions. Replicas nearby answer a read in the past.
+    fn estimate_trips(&self, plan: &Plan) -> Option<TripEstimate> {
+        let catalog = self.txn.as_ref().filter(|txn| !txn.in_the_past)?.catalog.as_ref()?;
+        let regions = catalog.databases.get(&self.database)?.regions.as_ref()?;
+        Some(trips::estimate(plan, catalog, regions, self.env.view.region()?, !self.is_in_block()))
     }
 
     pub(super) async fn explain(&mut self, options: &ExplainOptions, inner: &Parsed, sink: &mut dyn ResultSink) -> Result<()> {
@@ -94,6 +102,7 @@ impl Session {
         let mut around = Around { settings: if options.settings { self.settings_of_plans() } else { vec![] }, ..Around::default() };
         let summary = options.summary.unwrap_or(options.analyze);
         around.planning_ms = summary.then_some(planning.as_secs_f64() * 1e3);
+        let estimate = self.estimate_trips(&plan).filter(|_| options.costs);
         let lines = if options.analyze {
             if let Some(txn) = &mut self.txn {
                 txn.kv.begin_statement();
@@ -115,14 +124,14 @@ impl Session {
                 })
             };
             let figures: FigureSource<'_> = if secured { &no_figures } else { &figures };
-            let mut lines = explain::print_with(&plan, options, &self.env.view, figures, &around);
+            let mut lines = explain::print_with_trips(&plan, options, &self.env.view, figures, &around, estimate.as_ref());
             let Trips { nodes, regions } = self.trips().since(trips);
             if nodes > 0 && summary && options.format == ExplainFormat::Text {
                 lines.push(format!("Round Trips: {nodes}, {regions} of them between regions"));
             }
             lines
         } else {
-            explain::print_with(&plan, options, &self.env.view, &no_figures, &around)
+            explain::print_with_trips(&plan, options, &self.env.view, &no_figures, &around, estimate.as_ref())
         };
         sink.begin(&fields(options)).await?;
         for line in lines {

@@ -4,15 +4,17 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
-use meridian_storage::Version;
+use futures::future::try_join_all;
+use meridian_storage::{Key, Version};
 use meridian_txn::api::{Columns, CountState, Get, Got, Kv, LockInfo, LockStrength, SessionId, Standing, TxnOptions};
 
 use super::environment::kv_micros;
 use super::peers::Roster;
 use super::redact;
 use super::settings;
-use crate::catalog::descriptor::Oid;
+use crate::catalog::descriptor::{Oid, RelationDescriptor};
 use crate::catalog::keys::sequence_key;
+use crate::catalog::locality::regional_sequence::Counters;
 use crate::catalog::object_locks::{Lockable, mode_name};
 use crate::catalog::replication::state::{SlotStatus, SubscriptionStatus};
 use crate::catalog::{objects, table_locks};
@@ -142,14 +144,21 @@ impl SystemExtras for Extras {
     }
 
     async fn sequence(&self, sequence: Oid) -> Result<Option<SequenceInfo>> {
-        let Standing { state, ahead } = standing(&*self.kv, sequence).await?;
-        Ok(state.map(|CountState { last, called }| SequenceInfo { last, called, ahead: i64::try_from(ahead).unwrap_or(i64::MAX) }))
+        standing(&*self.kv, sequence_key(sequence)).await.map(sequence_info)
+    }
+
+    async fn sequence_of(&self, sequence: &RelationDescriptor) -> Result<Option<SequenceInfo>> {
+        let counters = try_join_all(Counters::of(sequence).keys().into_iter().map(|key| standing(&*self.kv, key))).await?;
+        Ok(counters.into_iter().filter_map(sequence_info).max_by_key(|info| (info.last, info.called)))
     }
 }
 
+fn sequence_info(Standing { state, ahead }: Standing) -> Option<SequenceInfo> {
+    state.map(|CountState { last, called }| SequenceInfo { last, called, ahead: i64::try_from(ahead).unwrap_or(i64::MAX) })
+}
+
 /// Where a sequence stands: how far values have been given out, not how far its row runs ahead of them.
-pub async fn standing(kv: &dyn Kv, sequence: Oid) -> Result<Standing> {
-    let key = sequence_key(sequence);
+pub async fn standing(kv: &dyn Kv, key: Key) -> Result<Standing> {
     if kv.version().allows(Version::NEGOTIATED) {
         return kv.standing(SessionId::NONE, &key).await.map_err(SqlError::from);
     }

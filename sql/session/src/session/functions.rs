@@ -250,6 +250,14 @@ impl ExecutorFunctions for SessionFunctions {
         self.lent.as_mut().map_or(current, |lent| lent.scanned.get_or_insert_with(|| current.clone())).clone()
     }
 
+    fn object_locks(&mut self) -> Option<&mut meridian_txn::api::ObjectLocks> {
+        self.lent.as_mut().map(|lent| &mut lent.locks)
+    }
+
+    fn validated_since(&self) -> Option<meridian_clock::Timestamp> {
+        self.lent.as_ref()?.validated_since()
+    }
+
     fn try_lock_sequence(&mut self, sequence: Oid) -> bool {
         self.lent.as_mut().is_none_or(|lent| lent.try_lock(sequence))
     }

@@ -25,7 +25,9 @@ use crate::types::Datum;
 
 /// The parts of a transaction that the executor's functions change.
 pub(super) struct Lent {
-    locks: ObjectLocks,
+    pub locks: ObjectLocks,
+    /// The transaction has changed the catalog.
+    has_changes: bool,
     /// The timestamp of the statement's catalog.
     catalog_at: Timestamp,
     /// The sequence that was locked last: a batch usually draws from one sequence for all its rows.
@@ -37,6 +39,11 @@ pub(super) struct Lent {
 }
 
 impl Lent {
+    /// See `ExecutorFunctions::validated_since`.
+    pub fn validated_since(&self) -> Option<Timestamp> {
+        (!self.has_changes).then_some(self.catalog_at)
+    }
+
     /// `true` if the lock was free, and no conflicting one was released after the snapshot.
     pub fn try_lock(&mut self, sequence: Oid) -> bool {
         let is_locked = self.last == Some(sequence)
@@ -69,7 +76,14 @@ impl Session {
             // A transaction that has changed the catalog must see its own changes.
             let scanned = txn.view.scanned.take().filter(|_| txn.keeps_snapshot() && txn.changes.is_none());
             let key_changes = std::mem::take(&mut txn.key_changes);
-            let lent = Lent { locks: std::mem::take(&mut txn.locks), catalog_at: txn.catalog_at, last: None, scanned, key_changes };
+            let lent = Lent {
+                locks: std::mem::take(&mut txn.locks),
+                catalog_at: txn.catalog_at,
+                has_changes: txn.changes.is_some(),
+                last: None,
+                scanned,
+                key_changes,
+            };
             self.env.functions.lent = Some(lent);
         }
     }

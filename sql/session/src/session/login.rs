@@ -2,8 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use meridian_txn::api::TxnOptions;
-
 use super::Database;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError, SqlState};
@@ -33,10 +31,7 @@ impl Login {
 impl Database {
     /// What is known of a role; `None` if there is none of this name that may log in.
     pub async fn login(&self, user: &str) -> Result<Option<Login>> {
-        let mut txn = self.kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() });
-        let snapshot = self.catalog.snapshot(txn.as_mut()).await;
-        txn.rollback().await;
-        Ok(self.login_in(&*snapshot?, user))
+        Ok(self.login_in(&*self.catalog_for_login().await?, user))
     }
 
     /// The same from the newest catalog that this node has read, which may be out of date. Fails if it has read none since it started.

@@ -12,6 +12,7 @@
 //!   plan_snapshot  a plan reads only what its snapshot has
 //!   catalog_view   the catalog that a transaction sees, and when its snapshot moves to a newer one
 //!   past           snapshots that are given as a time, and databases that were dropped since
+//!   stale_reads    the snapshot of a read with bounded staleness; cut_off: logins in a region that reaches no other
 //!   locking        locks on tables; ddl_locks: those of schema changes; lock_table: LOCK TABLE
 //!   granted        the catalog taken for granted while its version is looked at
 //!   conflict       40001 and 40P01 in words
@@ -66,6 +67,7 @@ mod current_row;
 mod cursor;
 mod cursor_marks;
 mod custom_plan;
+mod cut_off;
 mod database;
 mod ddl;
 mod ddl_locks;
@@ -111,6 +113,7 @@ mod show;
 mod simple;
 mod span_text;
 mod sql_comment;
+mod stale_reads;
 mod statistics;
 pub mod telemetry;
 mod temporary;
@@ -184,6 +187,9 @@ pub struct Session {
     deadlines: timeouts::Deadlines,
     limits: role_limits::SessionLimits,
     open_changes: Vec<audit::OpenChange>,
+    /// While a schema change runs: the relations whose row placement it has to settle.
+    altered: Option<crate::ddl::regions::Altered>,
+    database_spans: stale_reads::DatabaseSpans,
     /// Extended-protocol messages have come since the last Sync.
     in_pipeline: bool,
     /// The running statement is a [`Session::monitoring_query`].
@@ -230,10 +236,7 @@ impl Drop for Session {
 
 impl Session {
     async fn open_session(db: Arc<Database>, start: SessionStart, pid: i32) -> Result<Self> {
-        let mut txn = db.kv.begin(meridian_txn::api::TxnOptions::default());
-        let snapshot = db.catalog.snapshot(txn.as_mut()).await;
-        txn.rollback().await;
-        let snapshot = snapshot?;
+        let snapshot = db.catalog_for_login().await?;
         let (role, database) = admission::admitted(&snapshot, &start)?;
         db.check_limits(role, database).await?;
         Session::open_admitted(db, &snapshot, (role, database), &start, pid)
@@ -292,6 +295,8 @@ impl Session {
             deadlines: Default::default(),
             limits: role_limits::SessionLimits::new(role),
             open_changes: Vec::new(),
+            altered: None,
+            database_spans: Default::default(),
             settings_at_begin: None,
             local_settings: BTreeMap::new(),
             statements: Arc::default(),

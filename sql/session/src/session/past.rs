@@ -12,7 +12,7 @@ use sqlparser::ast::{Expr, Value};
 
 use super::{Database, Session};
 use crate::catalog::descriptor::RelationKind;
-use crate::catalog::keys::sequence_key;
+use crate::catalog::locality::regional_sequence::Counters;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::{system, uses};
 use crate::error::{Result, SqlError, SqlState};
@@ -96,12 +96,16 @@ impl SystemTables for PastSequences {
         let mut txn = self.db.kv.begin(TxnOptions { read_only: true, as_of: Some(self.at), ..TxnOptions::default() });
         for row in &mut rows {
             let [Datum::Oid(oid), Datum::Int8(last), Datum::Int8(ahead), Datum::Bool(called)] = &mut row[..] else { continue };
-            let Some(RelationKind::Sequence(sequence)) = catalog.relations.get(&*oid).map(|relation| &relation.kind) else { continue };
-            let got = txn.get(vec![Get { key: sequence_key(*oid), columns: Columns::All, lock: None }]).await?;
-            let [Got::Value(Some(stored))] = &got[..] else { continue };
-            let (then, progress) = (CountState::decode(stored)?, |last: i64| i128::from(last) * i128::from(sequence.increment.signum()));
-            if (progress(then.last), then.called) > (progress(*last), *called) {
-                (*last, *ahead, *called) = (then.last, 0, then.called);
+            let Some(relation) = catalog.relations.get(&*oid) else { continue };
+            let RelationKind::Sequence(sequence) = &relation.kind else { continue };
+            let gets = Counters::of(relation).keys().into_iter().map(|key| Get { key, columns: Columns::All, lock: None }).collect();
+            for got in txn.get(gets).await? {
+                let Got::Value(Some(stored)) = got else { continue };
+                let (then, progress) =
+                    (CountState::decode(&stored)?, |last: i64| i128::from(last) * i128::from(sequence.increment.signum()));
+                if (progress(then.last), then.called) > (progress(*last), *called) {
+                    (*last, *ahead, *called) = (then.last, 0, then.called);
+                }
             }
         }
         Ok(rows)

@@ -214,6 +214,9 @@ impl Session {
             let _waiting = self.env.functions.statistics.monitor().waits_for(WaitEvent::MemoryQueue);
             Box::pin(self.cancel.run(self.db.memory.wait_for_room())).await?;
         }
+        if commit == Commit::WithStatement && self.transaction().staleness.is_some() && Box::pin(self.freshen_for(planned)).await? {
+            snapshot = None;
+        }
         sink.mark();
         let mut tries = 0;
         loop {
@@ -508,6 +511,9 @@ impl Session {
             && let Some(txn) = &mut self.txn
         {
             txn.kv.guess();
+            if is_first_batch && self.env.view.region().is_some() && plan::trips::locks_only_own_rows(running.execution.plan()) {
+                txn.kv.guess_locked_rows();
+            }
         }
         let (memory, spill) = (running.memory.clone(), running.spill.clone());
         let catalog = self.planned_with().await?;

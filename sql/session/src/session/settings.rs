@@ -200,7 +200,7 @@ pub const SETTINGS: &[Setting] = &[
         "default_transaction_max_staleness",
         "0",
         Kind::Millis,
-        "Begins new transactions read-only and so far in the past, at most this long, that this node can answer alone.",
+        "Begins new transactions read-only and so far in the past, at most this long, that this node's region can answer alone.",
     ),
     s(
         super::admission_control::PRIORITY_SETTING,
@@ -278,6 +278,7 @@ pub const SETTINGS: &[Setting] = &[
         Kind::Int(-1, i32::MAX as i64),
         "Logs every statement that takes at least this long; -1 logs none.",
     ),
+    s(super::cut_off::SETTING, "0", Kind::Millis, "How long a region that is cut off accepts logins with its last catalog; 0: not at all."),
     s("max_concurrent_statements", "0", Kind::Int(0, 1_000_000), "Statements of the role that run at once on a node; 0: no limit."),
     s("max_connections", "100", Kind::ReadOnly, "How many clients this node admits at a time."),
     s("max_identifier_length", "63", Kind::ReadOnly, "Longer names are truncated to this many bytes."),

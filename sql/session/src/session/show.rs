@@ -315,9 +315,8 @@ impl Session {
 
     /// The time that one of the functions for reads nearby means; `None` if it is another function.
     ///
-    /// `follower_read_timestamp()` is old enough for every replica. `with_max_staleness` and `with_min_timestamp` are as fresh as this node can be
-    /// without asking another, but never older than they say: if this node is further behind, the leaseholders are asked at the bound.
-    fn nearby_time(&self, call: &ast::Function) -> Result<Option<Timestamp>> {
+    /// `follower_read_timestamp()` is old enough for every replica. `with_max_staleness` and `with_min_timestamp` give a bound (`stale_reads`).
+    fn nearby_time(&self, call: &ast::Function) -> Result<Option<BeginOptions>> {
         let name = call.name.to_string().to_ascii_lowercase();
         let arguments: Vec<String> = match &call.args {
             ast::FunctionArguments::List(list) => list.args.iter().map(ToString::to_string).collect(),
@@ -325,7 +324,9 @@ impl Session {
         };
         let wrong = |usage: &str| Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, format!("AS OF SYSTEM TIME: write {usage}")));
         let sql = match (name.as_str(), &arguments[..]) {
-            ("follower_read_timestamp", []) => return Ok(Some(self.db.kv.follower_read_timestamp())),
+            ("follower_read_timestamp", []) => {
+                return Ok(Some(BeginOptions { as_of: Some(self.db.kv.follower_read_timestamp()), ..BeginOptions::default() }));
+            }
             ("follower_read_timestamp", _) => return wrong("follower_read_timestamp()"),
             ("with_max_staleness", [interval]) => format!("SELECT extract(epoch FROM (now() - ({interval})::interval))::float8"),
             ("with_max_staleness", _) => return wrong("with_max_staleness(interval)"),
@@ -339,21 +340,26 @@ impl Session {
         if bound > now {
             return Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, "AS OF SYSTEM TIME: cannot read the future"));
         }
-        Ok(Some(self.db.kv.closed_nearby().max(bound).min(now)))
+        Ok(Some(BeginOptions { as_of: Some(bound), is_bound: true, ..BeginOptions::default() }))
     }
 
-    /// The time that an `AS OF SYSTEM TIME` expression means: a timestamp, a negative interval, decimal HLC nanoseconds, or a function for reads nearby.
+    /// The options of a transaction with this `AS OF SYSTEM TIME`.
+    pub(super) async fn options_at(&mut self, expr: &ast::Expr) -> Result<BeginOptions> {
+        if let ast::Expr::Function(call) = expr
+            && let Some(options) = self.nearby_time(call)?
+        {
+            return Ok(options);
+        }
+        Ok(BeginOptions { as_of: Some(self.system_time(expr).await?), ..BeginOptions::default() })
+    }
+
+    /// The time that an `AS OF SYSTEM TIME` expression means: a timestamp, a negative interval, or decimal HLC nanoseconds.
     pub(super) async fn system_time(&mut self, expr: &ast::Expr) -> Result<Timestamp> {
         let invalid = |text: &str| {
             let message = format!("AS OF SYSTEM TIME: invalid time \"{text}\"");
             SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message)
                 .hint("Give a timestamp, a negative interval, nanoseconds since 1970, follower_read_timestamp(), with_max_staleness() or with_min_timestamp().")
         };
-        if let ast::Expr::Function(call) = expr
-            && let Some(at) = self.nearby_time(call)?
-        {
-            return Ok(at);
-        }
         let source = expr.to_string();
         let literal = source.trim_matches('\'').to_owned();
         let at = if literal.chars().all(|c| c.is_ascii_digit() || c == '.') && !literal.is_empty() {

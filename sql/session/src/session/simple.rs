@@ -292,8 +292,7 @@ impl Session {
             let message = "AS OF SYSTEM TIME must be set before any query of a transaction";
             return Err(SqlError::new(SqlState::ACTIVE_SQL_TRANSACTION, message));
         }
-        let at = self.system_time(expr).await?;
-        let options = super::transaction::BeginOptions { as_of: Some(at), ..Default::default() };
+        let options = self.options_at(expr).await?;
         self.replace_transaction(&options).await;
         if let Some(txn) = &mut self.txn {
             txn.only_planned = only_to_plan;

@@ -17,6 +17,7 @@ use super::checkpoint::TransactionState;
 use super::database::SqlCounters;
 use super::ddl_locks::DdlLocking;
 use super::portal_snapshot::PortalSnapshot;
+use super::stale_reads::Staleness;
 use super::telemetry::CommitObservation;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::store::CatalogChanges;
@@ -89,6 +90,8 @@ pub struct OpenTransaction {
     pub(super) repeatable_accesses: u64,
     /// Reads in the past.
     pub in_the_past: bool,
+    /// It reads at any snapshot within a bound.
+    pub(super) staleness: Option<Staleness>,
     /// Begun in the past only to plan a query (Parse, Bind); a statement that is executed meanwhile and does not ask for the past begins anew.
     pub only_planned: bool,
     pub(super) savepoints: Vec<NamedSavepoint>,
@@ -117,6 +120,8 @@ pub struct BeginOptions {
     pub deferrable: Option<bool>,
     /// AS OF SYSTEM TIME
     pub as_of: Option<Timestamp>,
+    /// `as_of` is only the oldest snapshot that will do.
+    pub is_bound: bool,
 }
 
 impl OpenTransaction {
@@ -157,7 +162,12 @@ impl OpenTransaction {
 
     /// The modes of a transaction that follows this one (AND CHAIN).
     fn again(&self) -> BeginOptions {
-        BeginOptions { level: Some(self.level), read_only: Some(self.read_only), deferrable: Some(self.deferrable), as_of: None }
+        BeginOptions {
+            level: Some(self.level),
+            read_only: Some(self.read_only),
+            deferrable: Some(self.deferrable),
+            ..BeginOptions::default()
+        }
     }
 
     /// Modes for a transaction that has done something: only what is so already, and READ ONLY.
@@ -220,13 +230,12 @@ impl Session {
         // Asked for by the session, refused by an explicit READ WRITE. Not silently: what writes then says that the transaction is read-only.
         let kv = &self.db.kv;
         let nearby = || match ready.max_staleness {
-            Some(most) => {
-                let now = kv.now();
-                Some(kv.closed_nearby().max(now.minus(most)).min(now))
-            }
+            Some(most) => Some(kv.now().minus(most)),
             None => ready.follower_reads.then(|| kv.follower_read_timestamp()),
         };
         let as_of = options.as_of.or_else(|| if options.read_only == Some(false) { None } else { nearby() });
+        let bound = as_of.filter(|_| options.is_bound || options.as_of.is_none() && ready.max_staleness.is_some());
+        let as_of = bound.map(|bound| kv.closed_nearby().max(bound).min(kv.now())).or(as_of);
         let read_only = options.read_only.unwrap_or(ready.read_only);
         let read_only = read_only || as_of.is_some();
         let mut kv = self.db.kv.begin(TxnOptions {
@@ -276,6 +285,7 @@ impl Session {
             statements: 0,
             repeatable_accesses: 0,
             in_the_past: as_of.is_some(),
+            staleness: bound.map(|bound| Staleness { bound, is_chosen: false }),
             only_planned: false,
             savepoints: vec![],
         }
@@ -318,11 +328,11 @@ impl Session {
             }
             return self.imported(name).await;
         }
-        let as_of = match &modes.as_of {
-            Some(expr) => Some(self.system_time(expr).await?),
-            None => None,
+        let time = match &modes.as_of {
+            Some(expr) => self.options_at(expr).await?,
+            None => BeginOptions::default(),
         };
-        Ok(BeginOptions { level: modes.isolation.map(level), read_only: modes.read_only, deferrable: modes.deferrable, as_of })
+        Ok(BeginOptions { level: modes.isolation.map(level), read_only: modes.read_only, deferrable: modes.deferrable, ..time })
     }
 
     /// SET TRANSACTION SNAPSHOT: a read in the past, at the time of another transaction's snapshot, or at a given time.
@@ -363,7 +373,11 @@ impl Session {
             level: Some(options.level.unwrap_or(txn.level)),
             read_only: Some(options.read_only.unwrap_or(txn.read_only)),
             deferrable: Some(options.deferrable.unwrap_or(txn.deferrable)),
-            as_of: options.as_of.or_else(|| txn.in_the_past.then(|| txn.kv.read_timestamp())),
+            is_bound: options.is_bound || options.as_of.is_none() && txn.staleness.is_some(),
+            as_of: options
+                .as_of
+                .or(txn.staleness.map(|staleness| staleness.bound))
+                .or_else(|| txn.in_the_past.then(|| txn.kv.read_timestamp())),
         };
         // The one that is dropped has done nothing; dropping it rolls it back.
         let txn = self.new_transaction(explicit, &merged);

@@ -36,7 +36,8 @@ use self::source::SourceDatabase;
 use super::backup::CatalogImage;
 use super::colocation::{area, ordinary_key};
 use super::descriptor::{FIRST_USER_OID, Oid, RelationDescriptor};
-use super::keys::{sequence_key, table_prefix};
+use super::keys::table_prefix;
+use super::locality::regional_sequence::Counters;
 use super::locality::{of_area, of_relation};
 use super::not_null::not_null_oids;
 use super::snapshot::CatalogSnapshot;
@@ -197,7 +198,9 @@ impl DatabaseRestore {
     /// Adds the storage, the sequence state and the statistics of a relation.
     fn add_contents(&mut self, image: &CatalogImage, relation: &RelationDescriptor) -> Result<()> {
         let (id, shapes) = (self.numbering.get(Class::Object, relation.id), Shapes(&self.source));
-        self.other_rows.extend(image.catalog_row(&sequence_key(relation.id)).map(|state| (sequence_key(id), state.clone())));
+        let old = Counters::of(relation);
+        let new = Counters { sequence: id, database: self.numbering.get(Class::Database, old.database), ..old.clone() };
+        self.other_rows.extend(old.keys().iter().zip(new.keys()).filter_map(|(old, new)| Some((new, image.catalog_row(old)?.clone()))));
         if let Some(table) = relation.table() {
             self.tables.insert(table.storage_id, TableMove::new(relation, table, shapes, &self.numbering)?);
         }

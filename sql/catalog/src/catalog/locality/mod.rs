@@ -24,6 +24,8 @@
 //!   zone     what CONFIGURE ZONE can say
 //!   words    localities and zones as SQL
 //!   parameters  localities in dumps
+//!   region_key  rows that take their region from a parent
+//!   regional_sequence  a counter for each region, and the owners of keys
 //! ```
 
 mod areas;
@@ -31,6 +33,8 @@ pub mod default_zone;
 mod migration;
 pub mod parameters;
 mod placing;
+pub mod region_key;
+pub mod regional_sequence;
 mod wishes;
 mod words;
 mod zone;

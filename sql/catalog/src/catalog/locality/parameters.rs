@@ -24,6 +24,19 @@ const REGION: &str = "locality_region";
 const COLUMN: &str = "locality_column";
 const HIDDEN: &str = "hidden_column";
 
+/// The parameters that only a `REGIONAL BY ROW` table can have. An ordinary dump omits them.
+pub const OF_ROWS: &[&str] = &[super::region_key::PARAMETER, super::regional_sequence::PARAMETER];
+
+/// The value of a relation's storage parameter.
+pub fn value_of<'r>(relation: &'r RelationDescriptor, name: &str) -> Option<&'r str> {
+    relation.options.iter().find(|option| option.0 == name).map(|option| option.1.as_str())
+}
+
+/// Whether an option is the server's own, which users neither see nor set.
+pub fn is_internal(name: &str) -> bool {
+    name.starts_with('@')
+}
+
 /// Adds a table's locality to its parameters, and shows its hidden region column.
 pub fn show(relation: &mut RelationDescriptor) {
     let (Some(locality), RelationKind::Table(table), None) = (&relation.locality, &mut relation.kind, &relation.materialized) else {

@@ -16,12 +16,13 @@ use meridian_storage::{Key, Span};
 use meridian_txn::api::span_config::{Constraint, Demanded, Share, SpanConfig, span_config_key};
 use meridian_txn::api::{Columns, Expect, Kv, KvTxn, Scan};
 
+use super::regional_sequence::{Counters, counters_prefix};
 use super::wishes::{of_sequences, of_table_with};
 use super::{Regions, Survival, TableLocality, Wishes, Zone, areas};
 use crate::catalog::colocation::Buckets;
 use crate::catalog::descriptor::*;
 use crate::catalog::garbage::Garbage;
-use crate::catalog::keys::{CATALOG_STORAGE, SEQUENCE_STORAGE, catalog_end, index_prefix, table_prefix};
+use crate::catalog::keys::{CATALOG_STORAGE, SEQUENCE_STORAGE, catalog_end, index_prefix, sequence_key, table_prefix};
 use crate::catalog::large_values;
 use crate::catalog::objects::Kind;
 use crate::catalog::partition::parts;
@@ -208,11 +209,17 @@ fn of_all_sequences(catalog: &CatalogSnapshot) -> Wishes {
         if catalog.databases.values().all(|database| database.regions.is_none()) {
             return Wishes::new();
         }
-        let zone = |(oid, relation): (&Oid, &Arc<RelationDescriptor>)| match &relation.kind {
-            RelationKind::Sequence(sequence) => Some((*oid, home_of(catalog, relation, sequence))),
-            _ => None,
-        };
-        of_sequences(catalog.relations.iter().filter_map(zone).collect())
+        let mut zones = BTreeMap::new();
+        for relation in catalog.relations.values() {
+            let RelationKind::Sequence(sequence) = &relation.kind else { continue };
+            zones.insert(sequence_key(relation.id).to_vec(), home_of(catalog, relation, sequence));
+            let Some(regions) = catalog.databases.get(&relation.database).and_then(|database| database.regions.as_ref()) else { continue };
+            let counting = Counters::of(relation).regions;
+            for region in regions.all.iter().filter(|region| counting.contains(&region.number)) {
+                zones.entry(counters_prefix(relation.database, region.number)).or_insert_with(|| zone_of_counter(regions, &region.name));
+            }
+        }
+        of_sequences(zones)
     })
 }
 
@@ -225,6 +232,10 @@ fn home_of(catalog: &CatalogSnapshot, relation: &RelationDescriptor, sequence: &
         Some(TableLocality::ByTable(Some(region))) => region,
         _ => &regions.primary,
     };
+    zone_of_counter(regions, home)
+}
+
+fn zone_of_counter(regions: &Regions, home: &str) -> Zone {
     // Numbers are nobody's data and may be known everywhere. Nobody waits until one is replicated, so they outlive a region at no cost.
     let survives = regions.most_survivable();
     Zone::at_home(&Regions { restricted: false, survives, ..regions.clone() }, home, false)

@@ -166,7 +166,11 @@ fn sequences_count_where_their_tables_are() {
     let zones = [(10, home("us")), (12, home("us")), (20, home("eu")), (21, Zone::default()), (30, home("us"))];
     let place = |key: &[u8]| u32::from_be_bytes(key[5..].try_into().unwrap_or_default());
     let line = |(start, wishes): (&Vec<u8>, &SpanConfig)| format!("{}..{} {}", place(start), place(&wishes.end), wishes.leases[0][0]);
-    let wishes: Vec<String> = wishes::of_sequences(zones.into_iter().collect()).iter().map(line).collect();
+    let wishes: Vec<String> =
+        wishes::of_sequences(zones.into_iter().map(|(id, zone)| (crate::catalog::keys::sequence_key(id).to_vec(), zone)).collect())
+            .iter()
+            .map(line)
+            .collect();
     assert_eq!(
         wishes,
         ["10..20 +region=us", "20..21 +region=eu", "30..0 +region=us"],

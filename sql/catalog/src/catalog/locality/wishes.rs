@@ -17,11 +17,12 @@ use std::collections::BTreeMap;
 use meridian_storage::key::prefix_end;
 use meridian_txn::api::span_config::SpanConfig;
 
+use super::regional_sequence::{CLAIM_INDEX, KeyOwners};
 use super::{Regions, TableLocality, Zone};
 use crate::catalog::colocation::{Buckets, area};
 use crate::catalog::descriptor::*;
 use crate::catalog::keys::guard_index;
-use crate::catalog::keys::{SEQUENCE_STORAGE, index_prefix, partition_prefix, sequence_key, table_prefix};
+use crate::catalog::keys::{SEQUENCE_STORAGE, index_prefix, partition_prefix, table_prefix};
 use crate::catalog::large_values;
 use crate::catalog::partition::parts;
 
@@ -73,6 +74,9 @@ pub(super) fn of_table_with(
                 for region in &regions.all {
                     let zone = Zone::at_home(regions, &region.name, false);
                     numbered(table, region.number, has_chunks).iter().for_each(|prefix| stretches.lay(prefix, &zone));
+                    if KeyOwners::of(relation).is_some() {
+                        stretches.lay(&partition_prefix(table.storage_id, CLAIM_INDEX, region.number), &zone);
+                    }
                 }
             }
         }
@@ -112,11 +116,11 @@ pub(crate) fn of_area(database: &DatabaseDescriptor) -> Wishes {
 }
 
 /// What is wished for the rows of sequences, given the zone of each. They lie side by side, so a stretch reaches to the next one that wants something else.
-pub fn of_sequences(zones: BTreeMap<Oid, Zone>) -> Wishes {
-    let wished = |(oid, zone): (Oid, Zone)| {
+pub fn of_sequences(zones: BTreeMap<Vec<u8>, Zone>) -> Wishes {
+    let wished = |(start, zone): (Vec<u8>, Zone)| {
         let mut wishes = SpanConfig::default();
         zone.apply(&mut wishes);
-        (sequence_key(oid).to_vec(), wishes)
+        (start, wishes)
     };
     Stretches { begin: zones.into_iter().map(wished).collect(), end: prefix_end(&table_prefix(SEQUENCE_STORAGE)).to_vec() }.finish()
 }

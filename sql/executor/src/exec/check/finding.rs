@@ -33,6 +33,7 @@ pub(super) enum Problem {
     Duplicate { index: u32, kept: Key },
     Excluded { index: u32, kept: Key },
     Orphan { at: usize },
+    ApartFromParent { at: usize, region: i32 },
     Check { at: usize },
     Null { ordinal: usize },
     Misplaced,
@@ -148,6 +149,7 @@ impl Describer<'_> {
                 let (kind, detail, repair) = self.of_index(problem, *index, cx)?;
                 (kind, index_name(holder, self.table.index(*index)?).to_owned(), detail, repair)
             }
+            Problem::ApartFromParent { at, region } => self.apart_from_parent(*at, *region, cx)?,
             Problem::Orphan { at } => self.orphan(*at, cx)?,
             Problem::Check { at } => {
                 let name = &self.table.descriptor().checks[*at].name;
@@ -223,6 +225,14 @@ impl Describer<'_> {
             (self.values_of(&self.row.values, key.columns.iter().copied()), cx.relation(self.table.relation.referenced_by_key(key))?);
         let detail = format!("Key {values} is not present in table {}.", qualified(&parent, &parent.name, cx));
         Ok(("orphan", key.shown_name().to_owned(), detail, repair::orphan(self.table, key, &self.row, cx)?))
+    }
+
+    fn apart_from_parent(&self, at: usize, region: i32, cx: &mut ExecContext<'_>) -> Result<(&'static str, String, String, Repair)> {
+        let (table, by_row) = (self.table.descriptor(), self.table.relation.by_row());
+        let name = by_row.and_then(|by_row| by_row.regions(table).into_iter().find(|(number, _)| *number == region));
+        let Some(((_, name), column)) = name.zip(by_row.and_then(|by_row| table.column(by_row.column))) else { return self.orphan(at, cx) };
+        let repair = repair::move_to(self.table, column, &name, &self.row, cx)?;
+        Ok(("region", table.foreign_keys[at].shown_name().to_owned(), format!("The row's parent is in region \"{name}\"."), repair))
     }
 
     fn null(&self, column: &ColumnDescriptor, cx: &mut ExecContext<'_>) -> Result<(&'static str, String, String, Repair)> {

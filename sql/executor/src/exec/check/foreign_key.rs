@@ -7,7 +7,7 @@
 //! A parent sorts directly before its children. The two sides may differ only in types that share a key encoding, such as `int4` and `int8`.
 //!
 //! A `PERIOD` is no part of the key values. It begins the value of every record. The periods of
-//! all parents with one key must cover that of each child together.
+//! all parents with one key must cover that of each child together. For a region key, the number of the region begins the value instead (RF1).
 
 use std::sync::Arc;
 
@@ -50,6 +50,8 @@ pub(super) struct ForeignKeyPass {
     parent: Option<(Arc<CheckedTable>, KeyColumns)>,
     has_children: bool,
     last_parent: Option<Key>,
+    /// For a region key: the region of that parent.
+    region: Option<Datum>,
     /// The partition numbers of the rows that can be parents, if not all can.
     parent_partitions: Option<Vec<i32>>,
     /// For a key with a PERIOD.
@@ -111,6 +113,7 @@ impl ForeignKeyPass {
             parent,
             has_children: false,
             last_parent: None,
+            region: child.relation.region_key().filter(|(index, _)| *index == at).map(|_| Datum::Null),
             parent_partitions,
             coverage,
         })
@@ -146,6 +149,9 @@ impl Pass for ForeignKeyPass {
             )?;
         }
         last.iter().try_for_each(|(at, ty)| value::encode_key(&row[*at], *ty, false, false, &mut period))?;
+        if self.region.is_some() {
+            value::encode_key(&row[0], DataType::INT4, false, false, &mut period)?;
+        }
         self.has_children |= is_child;
         let (side, row) = if is_child { (CHILD, &key[..]) } else { (PARENT, &[][..]) };
         push_record(out.sorter, &[&values, side, row], &[&period, row])
@@ -162,14 +168,17 @@ impl Pass for ForeignKeyPass {
             let Some((record, rest)) = sorted.next()? else { return Ok(false) };
             let mut after = &rest[..];
             let period = self.coverage.as_ref().map(|coverage| value::decode_key(&mut after, coverage.ty, false)).transpose()?;
+            let region = self.region.as_ref().map(|_| value::decode_key(&mut after, DataType::INT4, false)).transpose()?;
             let row = rest.slice(rest.len() - after.len()..);
             let values = Some(record.slice(..record.len() - row.len() - CHILD.len()));
             let (has_parent, temporal) = (self.last_parent == values, self.coverage.as_mut().zip(period));
             if row.is_empty() {
                 temporal.map_or(Ok(()), |(coverage, period)| coverage.add(period, !has_parent))?;
-                self.last_parent = values;
+                (self.last_parent, self.region) = (values, region);
             } else if !has_parent || !temporal.map_or(Ok(true), |(coverage, period)| coverage.covers(&period))? {
                 found.push(Damage { problem: Problem::Orphan { at: self.at }, row });
+            } else if let Some(Datum::Int4(of_parent)) = self.region.as_ref().filter(|_| region != self.region) {
+                found.push(Damage { problem: Problem::ApartFromParent { at: self.at, region: *of_parent }, row });
             }
         }
         Ok(true)

@@ -118,7 +118,8 @@ impl Task {
     fn of_table(table: &CheckedTable) -> Vec<Task> {
         let indexes = table.descriptor().kept_indexes().filter(|index| index.state == IndexState::Public || index.needs_rebuild());
         let indexes = indexes.flat_map(|index| Task::of_index(table, index)).filter(|task| *task != Task::Readable);
-        let keys = table.descriptor().foreign_keys.iter().enumerate().filter(|(_, key)| key.validated);
+        let keys =
+            table.descriptor().foreign_keys.iter().enumerate().filter(|key| key.1.validated || table.relation.region_key() == Some(*key));
         [Task::Rows, Task::Chunks].into_iter().chain(indexes).chain(keys.map(|(at, _)| Task::ForeignKey(at))).collect()
     }
 

@@ -89,6 +89,17 @@ pub(super) fn delete(table: &CheckedTable, row: &NamedRow, cx: &mut ExecContext<
     change_row(table, row, None, cx)
 }
 
+/// Moves a row to `region`. The condition names the row's present region, so the statement finds it there.
+pub(super) fn move_to(
+    table: &CheckedTable,
+    column: &ColumnDescriptor,
+    region: &str,
+    row: &NamedRow,
+    cx: &mut ExecContext<'_>,
+) -> Result<Repair> {
+    change_row(table, row, Some(format!("{} = {}", column_name(column), quote_literal(region))), cx)
+}
+
 pub(super) fn reindex(table: &CheckedTable, index: &IndexDescriptor, cx: &ExecContext<'_>) -> Repair {
     // An index of one partition is known by its name in that partition.
     let partition = index.only.as_ref().and_then(|only| cx.catalog.relations.get(&only.relation));

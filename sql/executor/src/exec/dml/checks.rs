@@ -41,7 +41,7 @@ pub fn check_constraints(relation: &RelationDescriptor, checks: &RowChecks, row:
 }
 
 /// [`check_constraints`] for any table. Only a statement that writes row by row may call it.
-pub(super) async fn check_with_calls(
+pub(in crate::exec) async fn check_with_calls(
     relation: &RelationDescriptor,
     checks: &RowChecks,
     row: &mut [Datum],

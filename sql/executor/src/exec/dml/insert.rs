@@ -174,7 +174,9 @@ impl Operator for InsertOperator {
             self.state = Some(state);
             return Ok(Some(RowBatch::new(0)));
         }
-        let rows = state.rows(insert, &batch, cx)?;
+        let mut rows = full_rows(&state.ordinals, insert, &batch)?;
+        fk::region_key::place_new(&insert.table, &mut rows, cx).await?;
+        rows.iter_mut().try_for_each(|row| check_constraints(&insert.table, &insert.checks, row, cx))?;
         let written = match &insert.conflict {
             None if state.blind => state.insert_blind(insert, rows, cx)?,
             None => state.insert_checked(insert, rows, cx).await?,
@@ -228,6 +230,7 @@ pub(in crate::exec) async fn insert_row(
 ) -> Result<Vec<Datum>> {
     let mut row = vec![Datum::Null; writer.reader.width];
     ordinals.iter().zip(source).for_each(|(ordinal, value)| row[*ordinal] = value);
+    fk::region_key::place_one(&insert.table, (None, &mut row), cx).await?;
     check_constraints(&insert.table, &insert.checks, &mut row, cx)?;
     let entries = writer.entries(&row, &insert.checks, cx)?;
     if may_write_blind(cx) {
@@ -312,13 +315,6 @@ impl State {
         self.rest = Some((rest, done));
     }
 
-    /// Full rows from source rows, checked.
-    fn rows(&self, insert: &Insert, batch: &RowBatch, cx: &mut ExecContext<'_>) -> Result<Vec<Vec<Datum>>> {
-        let mut rows = full_rows(&self.ordinals, insert, batch)?;
-        rows.iter_mut().try_for_each(|row| check_constraints(&insert.table, &insert.checks, row, cx))?;
-        Ok(rows)
-    }
-
     fn insert_blind(&mut self, insert: &Insert, rows: Vec<Vec<Datum>>, cx: &mut ExecContext<'_>) -> Result<RowBatch> {
         let mut written = RowBatch::new(self.writer.reader.width);
         count_written(insert.table.id, TableAccess::Insert, rows.len(), cx);
@@ -394,6 +390,7 @@ impl State {
             }
             let Some(mut new) = upsert.updated(update, &old, &row, cx).await? else { continue };
             must_stay_in_partition(&insert.table, &insert.checks, &new, cx)?;
+            fk::region_key::place_one(&insert.table, (Some(&old), &mut new), cx).await?;
             check_constraints(&insert.table, &insert.checks, &mut new, cx)?;
             let before = writer.entries(&old, &insert.checks, cx)?;
             let after = writer.entries(&new, &insert.checks, cx)?;

@@ -265,6 +265,24 @@ async fn change(
     })
 }
 
+/// Gives the new rows the regions of their parents, and computes their entries again.
+async fn place(merge: &Merge, writer: &TableWriter, changes: Vec<&mut Change>, cx: &mut ExecContext<'_>) -> Result<()> {
+    let mut rows = Vec::with_capacity(changes.len());
+    for change in changes {
+        match change {
+            Change::Update { old, new, after, .. } => rows.push((Some(&old[..]), new, after)),
+            Change::Insert { entries, row } => rows.push((None, row, entries)),
+            Change::Delete { .. } => {}
+        }
+    }
+    fk::region_key::place(&merge.table, rows.iter_mut().map(|(old, new, _)| (*old, &mut new[..])).collect(), cx).await?;
+    for (_, new, entries) in rows {
+        check_constraints(&merge.table, &merge.checks, new, cx)?;
+        *entries = writer.entries(new, &merge.checks, cx)?;
+    }
+    Ok(())
+}
+
 #[async_trait]
 impl Operator for MergeOperator {
     async fn next(&mut self, plan: &Plan, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
@@ -294,10 +312,13 @@ impl Operator for MergeOperator {
             }
             let Some(action) = chosen[at] else { continue };
             let Some(change) = change(merge, &writer, action, row, cx).await? else { continue };
-            change.prepare(&writer, &mut keys, &mut locks)?;
             bytes += change.written_bytes();
             changes.push((change, action, row));
         }
+        if merge.table.region_key().is_some() {
+            Box::pin(place(merge, &writer, changes.iter_mut().map(|(change, ..)| change).collect(), cx)).await?;
+        }
+        changes.iter().try_for_each(|(change, ..)| change.prepare(&writer, &mut keys, &mut locks))?;
         locks.take(cx).await?;
         let mut known = UniqueKeys::default();
         writer.learn(keys, &mut known, cx).await?;

@@ -71,6 +71,10 @@ impl RowWriter {
             return Ok(());
         }
         let Some(writer) = self.table.as_ref().filter(|_| !self.relation.triggers.may_change_rows(Insert)) else { return Ok(()) };
+        if self.relation.region_key().is_some() {
+            // This locks the parents, so that each row finds its own without a request.
+            fk::region_key::place_new(&self.relation, &mut rows.iter().map(|row| row.to_vec()).collect::<Vec<_>>(), cx).await?;
+        }
         let mut keys = Vec::new();
         for row in rows {
             let unique = writer.layouts.iter().filter(|layout| layout.is_arbiter(row) && !(layout.primary && writer.hidden_key));
@@ -106,6 +110,7 @@ impl RowWriter {
             return Ok(false);
         }
         if self.table.is_some() {
+            fk::region_key::place_one(&self.relation, (None, row), cx).await?;
             check_policies(INSERT_POLICY, checks, row, cx).await?;
             check_with_calls(&self.relation, checks, row, cx).await?;
         }
@@ -262,6 +267,7 @@ impl RowWriter {
 
     async fn write_change(&self, old: &[Datum], new: &mut [Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
         let Some(writer) = &self.table else { return Ok(()) };
+        fk::region_key::place_one(&self.relation, (Some(old), new), cx).await?;
         check_policies(UPDATE_POLICY, checks, new, cx).await?;
         check_with_calls(&self.relation, checks, new, cx).await?;
         let old = &mut Cow::Borrowed(old);

@@ -87,6 +87,7 @@ impl Writing {
                 new[*ordinal] = eval(value, &source, &mut cx)?;
             }
         }
+        fk::region_key::place_one(&update.table, (Some(old), new), cx).await?;
         let ((before, after), mut known) = (self.entries(update, old, new, cx)?, UniqueKeys::default());
         let mut locks = UpdateLocks::default();
         if self.writer.is_referenced() {
@@ -198,9 +199,14 @@ impl Operator for UpdateOperator {
         let width = writer.reader.width;
         let mut changes = Vec::with_capacity(batch.len);
         let (mut moved, mut locks) = (Vec::new(), UpdateLocks::default());
-        for (source, values) in batch.rows().zip(values.rows()) {
+        let mut rows: Vec<Vec<Datum>> =
+            batch.rows().zip(values.rows()).map(|(old, values)| assigned(&old[..width], ordinals, values)).collect();
+        if update.table.region_key().is_some() {
+            let both = batch.rows().zip(&mut rows).map(|(old, new)| (Some(&old[..width]), &mut new[..])).collect();
+            Box::pin(fk::region_key::place(&update.table, both, cx)).await?;
+        }
+        for (source, mut new) in batch.rows().zip(rows) {
             let old = &source[..width];
-            let mut new = assigned(old, ordinals, values);
             let (before, after) = writing.entries(update, old, &mut new, cx)?;
             moved.extend(writer.keys_to_learn(&before, &after));
             if writer.is_referenced() {

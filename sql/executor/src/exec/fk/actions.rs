@@ -9,8 +9,8 @@ use meridian_txn::api::{Columns, Get, Isolation, LockStrength, LockWait, Locking
 
 use super::equality::Equality;
 use super::{
-    Check, FOREIGN_KEY_BATCH, ForeignKey, ParentChange, check_no_children, children, is_check, is_enforced, note_delete, referencing,
-    still_referenced, values_of,
+    Check, FOREIGN_KEY_BATCH, ForeignKey, ParentChange, check_no_children, children, global_parents, is_check, is_enforced, note_delete,
+    referencing, region_moves, regional, still_referenced, values_of,
 };
 use crate::catalog::descriptor::{ColumnDescriptor, ForeignKeyDescriptor, ReferentialAction, RelationDescriptor};
 use crate::catalog::partition::{referenced_index, with_rows};
@@ -52,6 +52,8 @@ impl Pass {
 
 /// PostgreSQL goes row by row, and through the keys in the order of their creation. That order matters only if a check fails before the actions.
 async fn run_all(changes: Vec<ParentChange>, cx: &mut ExecContext<'_>) -> Result<()> {
+    exclude_global_children(&changes, cx).await?;
+    Box::pin(region_moves::follow_parents(&changes, cx)).await?;
     if changes.len() > 1 {
         match run_pass(&changes, Pass::Checks, cx).await {
             Ok(()) => return run_pass(&changes, Pass::Actions, cx).await,
@@ -66,6 +68,56 @@ async fn run_all(changes: Vec<ParentChange>, cx: &mut ExecContext<'_>) -> Result
     Ok(())
 }
 
+/// Waits for the writers of children that have locked these parents at their own gateways.
+async fn exclude_global_children(changes: &[ParentChange], cx: &mut ExecContext<'_>) -> Result<()> {
+    for changes in changes.chunk_by(|a, b| a.parent.id == b.parent.id).collect::<Vec<_>>() {
+        let (parent, table) = (&changes[0].parent, table_of(&changes[0].parent)?);
+        if global_parents::is_global_parent(parent) {
+            let primary = IndexLayout::new(table, &table.primary)?;
+            let rows = changes.iter().map(|change| primary.key(&change.old)).collect::<Result<_>>()?;
+            Box::pin(global_parents::exclude_children(parent.id, rows, cx.lock_wait(LockWait::Block(None)), cx)).await?;
+            cx.txn.begin_statement();
+        }
+    }
+    Ok(())
+}
+
+/// Removes the foreign keys by which no row refers to the deleted rows of `parent`. One round asks for all of them.
+async fn skip_unreferred(
+    parent: &RelationDescriptor,
+    keys: &mut Vec<ForeignKey>,
+    changes: &[ParentChange],
+    pass: Pass,
+    cx: &mut ExecContext<'_>,
+) -> Result<()> {
+    let changes: Vec<&ParentChange> = changes.iter().filter(|change| change.parent.id == parent.id).collect();
+    // A trigger or a default can add children meanwhile, and a statement trigger fires without any.
+    let is_plain = |key: &ForeignKey| {
+        let has_triggers = TriggerEvent::ALL.into_iter().any(|event| key.child.triggers.may_fire(event));
+        !has_triggers && !key.has_period() && key.descriptor().is_ok_and(|key| key.on_delete != ReferentialAction::SetDefault)
+    };
+    if changes.iter().any(|change| change.new.is_some()) || parent.partitioned.is_some() || !keys.iter().all(is_plain) {
+        return Ok(());
+    }
+    let (table, mut asked) = (table_of(parent)?, Vec::new());
+    for key in keys.iter() {
+        let ForeignKeyDescriptor { on_delete, referenced_columns, .. } = key.descriptor()?;
+        let is_deferred = *on_delete == ReferentialAction::NoAction && cx.deferred.puts_off(key.timing());
+        let old: Vec<Vec<Datum>> = changes.iter().map(|change| values_of(table, referenced_columns, &change.old)).collect();
+        if let Some(values) = to_child_types(key, &old, cx).ok().filter(|_| pass.includes(*on_delete) && !is_deferred) {
+            lock_referenced(parent, key, &changes, cx).await?;
+            asked.push((key.clone(), values));
+        }
+    }
+    if asked.len() > 1 {
+        cx.txn.begin_statement();
+        for ((done, _), is_absent) in asked.iter().zip(children::are_absent(&asked, cx).await?) {
+            keys.retain(|key| !is_absent || (key.child.id, key.index) != (done.child.id, done.index));
+        }
+    }
+    Ok(())
+}
+
 async fn run_pass(changes: &[ParentChange], pass: Pass, cx: &mut ExecContext<'_>) -> Result<()> {
     let mut parents: Vec<Arc<RelationDescriptor>> = Vec::new();
     for change in changes {
@@ -76,6 +128,9 @@ async fn run_pass(changes: &[ParentChange], pass: Pass, cx: &mut ExecContext<'_>
     for parent in parents {
         let mut keys = referencing(&parent, cx)?;
         keys.sort_by_key(|key| key.descriptor().map_or(0, |descriptor| descriptor.oid));
+        if keys.len() > 1 && regional::has_regions(cx) {
+            Box::pin(skip_unreferred(&parent, &mut keys, changes, pass, cx)).await?;
+        }
         for key in keys {
             let ForeignKeyDescriptor { on_delete, on_update, .. } = *key.descriptor()?;
             let is_due = |c: &&ParentChange| c.parent.id == parent.id && pass.includes(if c.new.is_some() { on_update } else { on_delete });
@@ -121,7 +176,15 @@ pub fn to_child_types(key: &ForeignKey, values: &[Vec<Datum>], cx: &mut ExecCont
 
 /// READ COMMITTED does not validate its search for children. A transaction that adds a child locks the key that it refers to, so the parent's side holds
 /// that key `FOR UPDATE` from before the search until the commit (R1). Mostly it is the primary key, and is held already.
-async fn lock_referenced(parent: &RelationDescriptor, key: &ForeignKey, changes: &[&ParentChange], cx: &mut ExecContext<'_>) -> Result<()> {
+pub(super) async fn lock_referenced(
+    parent: &RelationDescriptor,
+    key: &ForeignKey,
+    changes: &[&ParentChange],
+    cx: &mut ExecContext<'_>,
+) -> Result<()> {
+    if cx.pace.isolation != Isolation::ReadCommitted {
+        return Ok(());
+    }
     let Some(index) = referenced_index(&key.child, key.descriptor()?, parent) else { return Ok(()) };
     let layout = IndexLayout::new(table_of(parent)?, index)?;
     let mut keys = changes.iter().map(|change| layout.key(&change.old)).collect::<Result<Vec<_>>>()?;
@@ -145,9 +208,7 @@ async fn run_key(parent: &RelationDescriptor, key: &ForeignKey, changes: &[&Pare
     if key.has_period() {
         return super::temporal::note_parents(parent, key, changes, cx);
     }
-    if cx.pace.isolation == Isolation::ReadCommitted {
-        lock_referenced(parent, key, changes, cx).await?;
-    }
+    lock_referenced(parent, key, changes, cx).await?;
     if cx.state.routine_calls > 0 {
         // The triggers of earlier actions may have changed the children.
         cx.txn.begin_statement();
@@ -159,11 +220,16 @@ async fn run_key(parent: &RelationDescriptor, key: &ForeignKey, changes: &[&Pare
     let mut updated: Vec<(Vec<Datum>, Vec<Datum>)> = Vec::new();
     for change in changes {
         let old = values_of(table, &descriptor.referenced_columns, &change.old);
-        if old.iter().any(|v| matches!(v, Datum::Null)) || !is_enforced(descriptor, parent, &change.old, cx) {
+        if old.iter().any(|v| matches!(v, Datum::Null)) {
             continue;
         }
         // What the child's columns cannot hold, no child refers to.
         if converts && to_child_types(key, std::slice::from_ref(&old), cx).is_err() {
+            continue;
+        }
+        if !is_enforced(descriptor, parent, &change.old, cx) {
+            // RF1 holds even then.
+            cx.deferred.checks.extend(key.gives_region().then(|| Check::NoChildren { key: key.clone(), values: old }));
             continue;
         }
         match &change.new {

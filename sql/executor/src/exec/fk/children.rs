@@ -3,22 +3,23 @@
 //! Mostly there are none, and [`referred`] finds that out first. An index on the foreign key is read in one go; once that has gone through many more rows
 //! than there are keys, the remaining keys are looked up one by one. Without an index, one scan serves all keys.
 
-use meridian_clock::thresholds::{CHILD_ENTRIES_PER_KEY, CHILD_FILTER_KEYS, CHILD_PAGE_ROWS};
+use meridian_clock::thresholds::{CHILD_ENTRIES_PER_KEY, CHILD_FILTER_KEYS, CHILD_PAGE_ROWS, DIRECT_ACTION_KEYS};
 use meridian_storage::key::{Key, Span, prefix_end};
 use meridian_storage::mvcc::Direction;
 use meridian_txn::api::{Columns, Isolation, LOCK_CHECKS, LockStrength, LockWait, Scan as KvScan};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::equality::Equality;
-use super::{FOREIGN_KEY_BATCH, ForeignKey, values_of};
+use super::{FOREIGN_KEY_BATCH, ForeignKey, region_key, values_of};
 use crate::catalog::descriptor::{IndexDescriptor, IndexState, TableDescriptor};
 use crate::catalog::locality::TableLocality;
 use crate::catalog::partition::lineage;
-use crate::error::Result;
+use crate::error::{Result, SqlError};
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::large_values::Unused;
 use crate::exec::scan::ScanOperator;
 use crate::exec::scan::layout::{IndexLayout, KeyPart};
+use crate::exec::scan::ranges::stretches;
 use crate::exec::{Operator, value};
 use crate::plan::expr::Expr;
 use crate::plan::node::{Derived, IndexRange, Node, OutputColumn, Plan, RowLock, Scan, within_partitions};
@@ -36,19 +37,23 @@ pub async fn referred(key: &ForeignKey, keys: &[Vec<Datum>], cx: &mut ExecContex
 /// Makes the commit check that no child has come where none was seen. Mostly that is not needed: a transaction that adds a child locks its parent, and so waits
 /// for one that deletes the parent. But a parent in a table that every region reads at home (`parents`) is not locked by those who add children.
 fn insist(key: &ForeignKey, cx: &mut ExecContext<'_>) -> Result<()> {
+    needs_validation(key, cx).map(|needs| cx.txn.insist(needs))
+}
+
+fn needs_validation(key: &ForeignKey, cx: &ExecContext<'_>) -> Result<bool> {
     let parent = cx.relation(key.descriptor()?.referenced_table)?;
     // A snapshot that stays may be older than the child.
     let stays = cx.pace.isolation == Isolation::RepeatableRead;
     // Before this version a commit does not notice a lost lock.
     let locks_unchecked = !cx.kv.version().allows(LOCK_CHECKS);
-    cx.txn.insist(stays || locks_unchecked || parent.locality == Some(TableLocality::Global));
-    Ok(())
+    Ok(stays || locks_unchecked || parent.locality == Some(TableLocality::Global))
 }
 
 async fn keys_referred_to(key: &ForeignKey, keys: &[Vec<Datum>], cx: &mut ExecContext<'_>) -> Result<Vec<usize>> {
     let table = table_of(&key.child)?;
     let columns = &key.descriptor()?.columns;
     let equality = Equality::of(key, cx)?;
+    let regions = region_key::regions_of_deleted(key, keys, cx)?;
     let keys = &equality.all_folded(columns, keys)?;
     let index = best_index(key, table, columns, &equality);
     let mut found = match index {
@@ -65,7 +70,10 @@ async fn keys_referred_to(key: &ForeignKey, keys: &[Vec<Datum>], cx: &mut ExecCo
             by_prefix(&wanted, !layout.has_buckets(), cx).await?
         }
         // Without an index all rows are read, whatever is asked for.
-        _ => by_rows(key, &equality, keys, if index.is_some() { FOREIGN_KEY_BATCH.get() } else { keys.len() }, cx).await?,
+        _ => {
+            by_rows(key, &equality, keys, if index.is_some() { FOREIGN_KEY_BATCH.get() } else { keys.len() }, regions.as_deref(), cx)
+                .await?
+        }
     };
     found.sort_unstable();
     Ok(found)
@@ -117,6 +125,7 @@ async fn by_rows(
     equality: &Equality,
     keys: &[Vec<Datum>],
     at_once: usize,
+    regions: Option<&[i32]>,
     cx: &mut ExecContext<'_>,
 ) -> Result<Vec<usize>> {
     let table = table_of(&key.child)?;
@@ -124,7 +133,7 @@ async fn by_rows(
     let mut found = Vec::new();
     for (n, some) in keys.chunks(at_once.max(1)).enumerate() {
         let mut wanted: FxHashMap<&[Datum], usize> = some.iter().enumerate().map(|(at, values)| (&values[..], n * at_once + at)).collect();
-        let plan = scan_plan(key, table, (columns, equality), some, None)?;
+        let plan = scan_plan(key, (columns, equality), some, None, regions)?;
         let Node::Scan(scan) = &plan.node else { continue };
         let mut operator = ScanOperator::new(scan);
         while !wanted.is_empty()
@@ -162,28 +171,86 @@ pub async fn rows_by(
     if keys.is_empty() {
         return Ok(Vec::new());
     }
-    insist(key, cx)?;
-    let table = table_of(&key.child)?;
-    let equality = Equality::of(key, cx)?;
-    let keys = &equality.all_folded(columns, keys)?;
-    let plan = scan_plan(key, table, (columns, &equality), keys, lock)?;
-    let Node::Scan(scan) = &plan.node else { return Ok(Vec::new()) };
-    let wanted: FxHashMap<&[Datum], usize> = keys.iter().map(Vec::as_slice).zip(0..).collect();
-    let mut operator = ScanOperator::new(scan);
-    let mut found = Vec::new();
-    let mut memory = cx.memory.reservation();
-    while let Some(batch) = operator.next(&plan, cx).await? {
-        for row in batch.rows() {
-            if let Some(place) = wanted.get(equality.folded(columns, values_of(table, columns, row))?.as_slice()) {
-                memory.require(value::row_size(row), "A foreign key action")?;
-                found.push((*place, row.to_vec()));
-            }
-        }
+    let regions = region_key::regions_of_deleted(key, keys, cx)?;
+    let mut scan = ChildScan::new(key, columns, keys, lock, regions.as_deref(), cx)?;
+    let (mut found, mut memory) = (Vec::new(), cx.memory.reservation());
+    while let Some(rows) = scan.next(cx).await? {
+        rows.iter().try_for_each(|(_, row)| memory.require(value::row_size(row), "A foreign key action"))?;
+        found.extend(rows);
     }
-    cx.txn.insist(false);
     // PostgreSQL acts on the children of one parent after the other.
     found.sort_by_key(|(place, _)| *place);
     Ok(found.into_iter().map(|(_, row)| row).collect())
+}
+
+/// Reads the rows of the child that have one of some keys, page by page.
+pub(super) struct ChildScan<'a> {
+    key: &'a ForeignKey,
+    columns: &'a [u32],
+    equality: Equality,
+    /// The position of each key.
+    wanted: FxHashMap<Vec<Datum>, usize>,
+    plan: Plan,
+    operator: ScanOperator,
+}
+
+impl<'a> ChildScan<'a> {
+    fn new(
+        key: &'a ForeignKey,
+        columns: &'a [u32],
+        keys: &[Vec<Datum>],
+        lock: Option<LockStrength>,
+        regions: Option<&[i32]>,
+        cx: &ExecContext<'_>,
+    ) -> Result<Self> {
+        let equality = Equality::of(key, cx)?;
+        let keys = equality.all_folded(columns, keys)?;
+        let plan = scan_plan(key, (columns, &equality), &keys, lock, regions)?;
+        let Node::Scan(scan) = &plan.node else { return Err(SqlError::internal("not a scan")) };
+        let (operator, wanted) = (ScanOperator::new(scan), keys.iter().cloned().zip(0..).collect());
+        Ok(ChildScan { key, columns, equality, wanted, plan, operator })
+    }
+
+    /// Locks the rows in these regions `FOR UPDATE`.
+    pub fn locking(key: &'a ForeignKey, keys: &[Vec<Datum>], regions: &[i32], cx: &ExecContext<'_>) -> Result<Self> {
+        Self::new(key, &key.descriptor()?.columns, keys, Some(LockStrength::Update), Some(regions), cx)
+    }
+
+    /// The next rows, each with the position of its key. They may be none.
+    pub async fn next(&mut self, cx: &mut ExecContext<'_>) -> Result<Option<Vec<(usize, Vec<Datum>)>>> {
+        insist(self.key, cx)?;
+        let batch = self.operator.next(&self.plan, cx).await?;
+        cx.txn.insist(false);
+        let (Some(batch), table, mut rows) = (batch, table_of(&self.key.child)?, Vec::new()) else { return Ok(None) };
+        for row in batch.rows() {
+            let place = self.wanted.get(&self.equality.folded(self.columns, values_of(table, self.columns, row))?);
+            rows.extend(place.map(|place| (*place, row.to_vec())));
+        }
+        Ok(Some(rows))
+    }
+}
+
+/// For each foreign key with its keys, whether it certainly has no such children. All indexes are asked in one round.
+pub(super) async fn are_absent(asked: &[(ForeignKey, Vec<Vec<Datum>>)], cx: &mut ExecContext<'_>) -> Result<Vec<bool>> {
+    let (mut absent, mut owners, mut scans) = (vec![false; asked.len()], Vec::new(), Vec::new());
+    for (at, (key, keys)) in asked.iter().enumerate().filter(|(_, (key, keys))| !key.has_period() && keys.len() <= DIRECT_ACTION_KEYS.get())
+    {
+        let (table, columns, equality) = (table_of(&key.child)?, &key.descriptor()?.columns, Equality::of(key, cx)?);
+        let Some((index, _)) = best_index(key, table, columns, &equality).filter(|_| key.child.partitioned.is_none()) else { continue };
+        let regions = region_key::regions_of_deleted(key, keys, cx)?;
+        let plan = scan_plan(key, (columns, &equality), &equality.all_folded(columns, keys)?, None, regions.as_deref())?;
+        let (Node::Scan(scan), layout, mut spans) = (&plan.node, IndexLayout::new(table, index)?, Vec::new()) else { continue };
+        scan.ranges.iter().try_for_each(|range| stretches(&layout, range, &[], &mut cx.eval(), &mut spans))?;
+        scans.extend(spans.into_iter().map(|stretch| scan_of(stretch.into_span(), 1)));
+        owners.resize(scans.len(), at);
+        absent[at] = true;
+    }
+    let insists = asked.iter().try_fold(false, |any, (key, _)| needs_validation(key, cx).map(|needs| any || needs))?;
+    cx.txn.insist(insists);
+    let pages = cx.scan_firsts(scans).await?;
+    cx.txn.insist(false);
+    owners.into_iter().zip(pages).for_each(|(at, page)| absent[at] &= page.rows.is_empty());
+    Ok(absent)
 }
 
 /// The index with the most leading columns among `columns`.
@@ -207,9 +274,9 @@ fn best_index<'t>(
         .max_by_key(|(_, leading)| *leading)
 }
 
-/// The ranges in each partition whose rows the foreign key constrains.
-fn constrained_ranges(key: &ForeignKey, ranges: Vec<IndexRange>) -> Vec<IndexRange> {
-    let Some(numbers) = key.descriptor().ok().and_then(|descriptor| descriptor.partition_numbers(&key.child)) else {
+/// The ranges in each partition whose rows the foreign key constrains, or in each of `regions`.
+fn constrained_ranges(key: &ForeignKey, regions: Option<&[i32]>, ranges: Vec<IndexRange>) -> Vec<IndexRange> {
+    let Some(numbers) = regions.map(<[i32]>::to_vec).or_else(|| key.descriptor().ok()?.partition_numbers(&key.child)) else {
         return within_partitions(&key.child, ranges);
     };
     // Without partitions there are no rows, and NULL equals no number.
@@ -249,11 +316,12 @@ fn encode_prefix(parts: &[KeyPart], columns: &[u32], values: &[Datum], out: &mut
 
 fn scan_plan(
     key: &ForeignKey,
-    table: &TableDescriptor,
     (columns, equality): (&[u32], &Equality),
     keys: &[Vec<Datum>],
     lock: Option<LockStrength>,
+    regions: Option<&[i32]>,
 ) -> Result<Plan> {
+    let table = table_of(&key.child)?;
     let all: Vec<u32> = table.columns.iter().map(|c| c.id).collect();
     let constant = |column: u32, values: &[Datum]| {
         let at = columns.iter().position(|c| *c == column).unwrap_or(0);
@@ -266,9 +334,9 @@ fn scan_plan(
             let bound = |values: &[Datum]| index.declared()[..leading].iter().map(|k| constant(k.column, values)).collect();
             let keys = with_distinct_prefixes(table, index, leading, columns, keys)?;
             let ranges = keys.into_iter().map(|values| IndexRange { equal: bound(values), ..IndexRange::default() }).collect();
-            (index.id, constrained_ranges(key, ranges))
+            (index.id, constrained_ranges(key, regions, ranges))
         }
-        None => (table.primary.id, constrained_ranges(key, vec![IndexRange::default()])),
+        None => (table.primary.id, constrained_ranges(key, regions, vec![IndexRange::default()])),
     };
     // Few keys: the leaseholder can do the comparing, and locks no other rows. More: here, against a set.
     let is_one = |values: &Vec<Datum>| {

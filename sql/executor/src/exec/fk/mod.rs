@@ -10,6 +10,7 @@
 //! * A parent's check or action first asks which keys anybody refers to ([`children`]): mostly that is nobody.
 //! * Unique constraints that can be put off are checked along with them ([`unique`]), and exclusion constraints ([`exclude`]).
 //! * Unique keys of rows that name their region hold over all regions ([`regional`]).
+//! * A foreign key can give its rows their region ([`region_key`]). Parents in `GLOBAL` tables are locked at the gateways ([`global_parents`]).
 //! * A foreign key with a PERIOD asks for parents that cover it ([`temporal`]).
 //! * A foreign key to one partition sees only that partition's rows ([`partition`]).
 //! * Deferred checks go to [`DeferredChecks`] and are made by the session before it commits, or on SET CONSTRAINTS … IMMEDIATE.
@@ -18,11 +19,15 @@ mod actions;
 mod children;
 pub(crate) mod equality;
 pub mod exclude;
+pub(in crate::exec) mod global_parents;
 mod in_turn;
 mod parent_changes;
 mod parent_locks;
+mod parent_regions;
 mod parents;
 mod partition;
+pub(in crate::exec) mod region_key;
+mod region_moves;
 pub mod regional;
 pub(crate) mod temporal;
 mod unchecked_keys;
@@ -78,6 +83,11 @@ impl ForeignKey {
 
     fn has_period(&self) -> bool {
         self.descriptor().is_ok_and(|key| self.child.options_of_key(key.oid).period)
+    }
+
+    /// Whether the child's rows take their region from it.
+    fn gives_region(&self) -> bool {
+        self.child.region_key().is_some_and(|(index, _)| index == self.index)
     }
 
     /// The partition that it refers to, unless it refers to a whole table.
@@ -143,6 +153,7 @@ pub struct StatementChecks {
     /// One of `changes` has a new key.
     has_new_keys: bool,
     known: regional::Known,
+    locked_parents: Option<Box<region_key::LockedParents>>,
     /// Rounds of actions that have changed keys.
     rounds: usize,
     /// The last of `changes` is that of the row that was written last.
@@ -188,6 +199,7 @@ pub struct DeferredChecks {
     all: Option<bool>,
     /// SET CONSTRAINTS name, by constraint OID.
     named: FxHashMap<Oid, bool>,
+    separation: region_key::Separation,
     /// Deferred trigger events, and what running triggers share.
     pub triggers: TransactionTriggers,
 }
@@ -257,7 +269,17 @@ async fn run_deferred_checks(only_immediate: bool, cx: &mut ExecContext<'_>) -> 
     cx.txn.begin_statement();
     // A child that vanished in the meantime needs no parent: what is checked is the state now.
     let checks: futures::future::BoxFuture<'_, Result<()>> = Box::pin(make_checks(now, Parents::default(), true, cx));
-    checks.await
+    checks.await?;
+    finish_moves(cx).await
+}
+
+/// A deferred check may have moved rows to their parent's region. This moves their children, and checks the rest.
+async fn finish_moves(cx: &mut ExecContext<'_>) -> Result<()> {
+    if cx.state.checks.is_empty() {
+        return Ok(());
+    }
+    let rest: futures::future::BoxFuture<'_, Result<()>> = Box::pin(trigger::finish_statement(cx));
+    rest.await
 }
 
 /// The deferred checks of a transaction, which deferred triggers take turns with.
@@ -283,7 +305,8 @@ impl DueChecks {
             self.rest.slice(..due).into_iter().partition(|check| self.is_commit || !cx.deferred.is_deferred(check));
         cx.deferred.checks.extend(later);
         cx.txn.begin_statement();
-        make_checks(checks, Parents::default(), true, cx).await
+        make_checks(checks, Parents::default(), true, cx).await?;
+        finish_moves(cx).await
     }
 }
 
@@ -297,6 +320,9 @@ fn begin_row(cx: &mut ExecContext<'_>) {
 pub fn note_insert(relation: &Arc<RelationDescriptor>, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
     let table = table_of(relation)?;
     begin_row(cx);
+    if relation.by_row().is_some() && cx.deferred.separation.deleted_from.contains(&relation.id) {
+        cx.deferred.separation.is_possible = true;
+    }
     let mut partitions = RowPartitions::default();
     for (index, key) in table.foreign_keys.iter().enumerate() {
         if partitions.has_key(relation, row, key) {
@@ -352,17 +378,18 @@ fn note_child(
 ) -> Result<()> {
     let key = &table.foreign_keys[index];
     // A schema change that copies rows keeps those that a NOT VALID key has let stay.
-    if relation.options_of_key(key.oid).not_enforced
+    let is_off = relation.options_of_key(key.oid).not_enforced
         || !is_enforced(key, relation, row, cx)
-        || cx.state.triggers.is_internal && !key.validated
-    {
+        || cx.state.triggers.is_internal && !key.validated;
+    let gives_region = relation.region_key().is_some_and(|(at, _)| at == index);
+    if gives_region && region_key::is_with_parent(relation, row, cx)? || is_off && !gives_region {
         return Ok(());
     }
     let value = |id: &u32| table.columns.iter().position(|c| c.id == *id).and_then(|at| row.get(at)).cloned().unwrap_or(Datum::Null);
     let values: SmallVec<[Datum; 2]> = key.columns.iter().map(value).collect();
     let nulls = values.iter().filter(|v| matches!(v, Datum::Null)).count();
     if nulls > 0 {
-        if key.match_full && nulls < values.len() {
+        if key.match_full && !is_off && nulls < values.len() {
             let holder = holder(&cx.catalog, relation, row.first());
             return Err(violates(holder, key)
                 .detail("MATCH FULL does not allow mixing of null and nonnull key values.")
@@ -370,7 +397,13 @@ fn note_child(
         }
         return Ok(());
     }
-    cx.state.checks.parents.add(relation, index, &values);
+    cx.deferred.separation.is_possible |= gives_region;
+    if is_off {
+        // RF1 holds even then.
+        cx.deferred.checks.push_back(Check::ParentExists { key: ForeignKey { child: relation.clone(), index }, values: values.into_vec() });
+    } else {
+        cx.state.checks.parents.add(relation, index, &values);
+    }
     Ok(())
 }
 
@@ -379,13 +412,14 @@ pub fn note_update(relation: &Arc<RelationDescriptor>, old: &[Datum], new: &[Dat
     let table = table_of(relation)?;
     begin_row(cx);
     note_nested_change(relation, old, cx);
+    let changes_region = relation.by_row().is_some() && old.first() != new.first();
     let (mut before, mut after) = (RowPartitions::default(), RowPartitions::default());
     for (index, key) in table.foreign_keys.iter().enumerate() {
         if !after.has_key(relation, new, key) {
             continue;
         }
         let is_same = value::equal_rows(&values_of(table, &key.columns, old), &values_of(table, &key.columns, new));
-        if !is_same || !before.has_key(relation, old, key) {
+        if !is_same || !before.has_key(relation, old, key) || changes_region && relation.region_key().is_some_and(|(at, _)| at == index) {
             note_child(relation, table, index, new, cx)?;
         }
     }
@@ -402,7 +436,14 @@ pub fn note_update(relation: &Arc<RelationDescriptor>, old: &[Datum], new: &[Dat
                 !value::identical_rows(&values_of(table, &d.referenced_columns, old), &values_of(table, &d.referenced_columns, new))
             })
         });
-        if partition::leaves_referenced(relation, &keys, old, new, cx)? || moved {
+        let leaves_children = (changes_region || moved) && keys.iter().any(ForeignKey::gives_region);
+        cx.deferred.separation.is_possible |= leaves_children;
+        // A child's lock at its gateway names the primary key, whichever key it refers to.
+        let is_primary =
+            |column: &crate::catalog::descriptor::ColumnDescriptor| table.primary.keys.iter().any(|key| key.column == column.id);
+        let leaves_lock = global_parents::is_global_parent(relation)
+            && table.columns.iter().zip(old.iter().zip(new)).any(|(column, (old, new))| is_primary(column) && old != new);
+        if partition::leaves_referenced(relation, &keys, old, new, cx)? || moved || leaves_children || leaves_lock {
             note_parent(relation, keys_of(table, old), Some(keys_of(table, new)), cx)?;
         }
     }
@@ -430,7 +471,9 @@ pub fn note_delete(relation: &Arc<RelationDescriptor>, old: &[Datum], cx: &mut E
     }
     begin_row(cx);
     note_nested_change(relation, old, cx);
+    regional::update_claim(relation, Some(old), None, cx)?;
     if !table.referenced_by.is_empty() {
+        cx.deferred.separation.deleted_from.extend(relation.by_row().map(|_| relation.id));
         note_parent(relation, keys_of(table, old), None, cx)?;
     }
     Ok(())
@@ -463,11 +506,12 @@ pub fn values_of(table: &TableDescriptor, columns: &[u32], row: &[Datum]) -> Vec
 
 /// Works off the notes of a statement.
 pub async fn finish_statement(cx: &mut ExecContext<'_>) -> Result<()> {
-    if cx.state.checks.is_empty() {
-        return Ok(());
+    // A check that moves rows to their parent's region leaves new notes.
+    while !cx.state.checks.is_empty() {
+        let checks: futures::future::BoxFuture<'_, Result<()>> = Box::pin(finish_checks(cx));
+        checks.await?;
     }
-    let checks: futures::future::BoxFuture<'_, Result<()>> = Box::pin(finish_checks(cx));
-    checks.await
+    Ok(())
 }
 
 async fn finish_checks(cx: &mut ExecContext<'_>) -> Result<()> {
@@ -591,6 +635,12 @@ async fn make_all_checks(checks: Vec<Check>, mut parents: Parents, deferred: boo
         }
     }
     parents.check(deferred, cx).await?;
+    if orphans.len() > 1 && regional::has_regions(cx) {
+        let asked =
+            orphans.iter().map(|(key, values)| Ok((key.clone(), actions::to_child_types(key, values, cx)?))).collect::<Result<Vec<_>>>()?;
+        let mut absent = Box::pin(children::are_absent(&asked, cx)).await?.into_iter();
+        orphans.retain(|_| absent.next() != Some(true));
+    }
     for (key, values) in orphans {
         check_no_children(&key, &values, cx).await?;
     }

@@ -8,7 +8,7 @@
 
 use meridian_clock::controls::Mechanism;
 use meridian_storage::Key;
-use meridian_txn::api::{Columns, Get, Got, LockWait, Locking};
+use meridian_txn::api::{Columns, Get, Got, LockStrength, LockWait, Locking};
 
 use crate::catalog::descriptor::TableDescriptor;
 use crate::error::Result;
@@ -41,9 +41,57 @@ impl ParentLocks {
     pub async fn found(&self, keys: &[Key], cx: &mut ExecContext<'_>) -> Result<Vec<bool>> {
         match (self.lock, &self.rows) {
             (Some(lock), Some((reader, primary))) => Box::pin(lock_entries_and_rows(keys, reader, primary, lock, cx)).await,
-            _ => Ok(cx.get(gets(keys, Columns::Existence, self.lock)).await?.iter().map(exists).collect()),
+            _ => {
+                let mut found: Vec<bool> = keys.iter().map(|key| self.is_locking() && cx.txn.holds_row(key)).collect();
+                let asked = keys.iter().zip(&found).filter(|(_, is_held)| !**is_held).map(|(key, _)| key);
+                let answers = cx.get(gets(asked, Columns::Existence, self.lock)).await?;
+                found.iter_mut().filter(|is_held| !**is_held).zip(&answers).for_each(|(found, got)| *found = exists(got));
+                Ok(found)
+            }
         }
     }
+
+    /// What a read of a key depends on.
+    fn columns(&self) -> Columns {
+        self.rows.as_ref().map_or(Columns::Existence, |(reader, _)| reader.dependency())
+    }
+
+    /// The primary key of the row that has `key`, given the answer to a read of that key.
+    fn row_key(&self, key: &Key, got: &Got) -> Result<Option<Key>> {
+        let Got::Value(Some(value)) = got else { return Ok(None) };
+        let Some((reader, primary)) = &self.rows else { return Ok(Some(key.clone())) };
+        let mut primary_key = Vec::with_capacity(reader.width);
+        reader.read(key, value, &mut primary_key)?;
+        primary.key_of_values(&primary_key).map(Some)
+    }
+
+    /// The primary keys of the rows that have `keys` in the snapshot. Takes no lock.
+    pub async fn read_row_keys(&self, keys: &[Key], cx: &mut ExecContext<'_>) -> Result<Vec<Option<Key>>> {
+        let answers = cx.get(gets(keys, self.columns(), None)).await?;
+        keys.iter().zip(&answers).map(|(key, got)| self.row_key(key, got)).collect()
+    }
+}
+
+/// Locks parents of any tables without waiting: in one round, and a second one for the rows behind secondary entries.
+/// Returns whether each key exists; `None` if another transaction holds it.
+pub(super) async fn try_lock(keys: &[(&ParentLocks, Key)], cx: &mut ExecContext<'_>) -> Result<Vec<Option<bool>>> {
+    let lock = Some(Locking { strength: LockStrength::KeyShare, wait: LockWait::SkipLocked });
+    let was_held: Vec<bool> = keys.iter().map(|(_, key)| cx.txn.holds_row(key)).collect();
+    let asked: Vec<usize> = (0..keys.len()).filter(|at| !was_held[*at] || keys[*at].0.rows.is_some()).collect();
+    let entries = cx.get(asked.iter().map(|at| Get { key: keys[*at].1.clone(), columns: keys[*at].0.columns(), lock }).collect()).await?;
+    let (mut found, mut rows) = (vec![Some(true); keys.len()], Vec::new());
+    for (at, entry) in asked.into_iter().zip(&entries) {
+        let (index, key) = &keys[at];
+        found[at] = (*entry != Got::Skipped).then(|| exists(entry));
+        rows.extend(index.row_key(key, entry)?.filter(|row| row != key && !cx.txn.holds_row(row)).map(|row| (at, row)));
+    }
+    let (locked, mut released) = (cx.get(gets(rows.iter().map(|(_, row)| row), Columns::Existence, lock)).await?, Vec::new());
+    for ((at, _), _) in rows.into_iter().zip(locked).filter(|(_, got)| *got == Got::Skipped) {
+        found[at] = None;
+        released.extend((!was_held[at]).then(|| keys[at].1.clone()));
+    }
+    cx.txn.unlock(&released).await;
+    Ok(found)
 }
 
 async fn lock_entries_and_rows(

@@ -8,11 +8,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use meridian_clock::thresholds::PARENT_KEYS_IN_MEMORY;
 use meridian_txn::api::{LockStrength, LockWait, Locking};
+use rustc_hash::FxHashSet;
 
 use super::in_turn::Turns;
-use super::parent_locks::ParentLocks;
-use super::{Check, FOREIGN_KEY_BATCH, ForeignKey, children, not_present, number_of_child, regional};
-use crate::catalog::descriptor::{PARTITION_NUMBER, RelationDescriptor};
+use super::parent_locks::{ParentLocks, try_lock};
+use super::parent_regions::{Candidates, locate, release_absent};
+use super::{Check, FOREIGN_KEY_BATCH, ForeignKey, children, global_parents, not_present, number_of_child, region_moves, regional};
+use crate::catalog::descriptor::{Oid, PARTITION_NUMBER, RelationDescriptor};
 use crate::catalog::locality::TableLocality;
 use crate::catalog::partition::referenced_index;
 use crate::error::{Result, SqlError, SqlState};
@@ -70,7 +72,10 @@ impl Parents {
     }
 
     /// Looks for all of them: `23503` for the first that is not there. `deferred`: rows may have gone since, and then nobody refers to it.
-    pub async fn check(self, deferred: bool, cx: &mut ExecContext<'_>) -> Result<()> {
+    pub async fn check(mut self, deferred: bool, cx: &mut ExecContext<'_>) -> Result<()> {
+        if self.0.len() > 1 && regional::has_regions(cx) {
+            Box::pin(self.lock_together(cx)).await?;
+        }
         for Wanted { key, keys, .. } in self.0 {
             let missing = missing_among(&key, &keys, cx).await?;
             for n in missing {
@@ -84,6 +89,50 @@ impl Parents {
         }
         Ok(())
     }
+
+    /// Locks the free parents of all foreign keys together, in one trip between regions at most, and forgets those that it finds.
+    async fn lock_together(&mut self, cx: &mut ExecContext<'_>) -> Result<()> {
+        let mut parents = Vec::new();
+        for (at, Wanted { key, keys, .. }) in self.0.iter().enumerate() {
+            if keys.len() <= FOREIGN_KEY_BATCH.get() && !key.has_period() && !key.gives_region() {
+                parents.extend(Some((at, ParentKey::new(key, cx)?)).filter(|(_, of)| of.global.is_none() && of.partitions.is_none()));
+            }
+        }
+        let (mut rounds, mut found) = ([Vec::new(), Vec::new()], FxHashSet::default());
+        for (at, parent) in &parents {
+            for n in 0..self.0[*at].keys.len() {
+                for (region, key) in parent.candidates(self.0[*at].keys.key(n), cx)? {
+                    let is_near = parent.places.as_ref().is_some_and(|[home, _]| home.contains(&region)) || cx.txn.holds_row(&key);
+                    rounds[usize::from(!is_near)].push(((*at, n), (&parent.locks, key)));
+                }
+            }
+        }
+        for round in rounds {
+            let (places, keys): (Vec<_>, Vec<_>) = round.into_iter().filter(|(place, _)| !found.contains(place)).unzip();
+            let answers = try_lock(&keys, cx).await?;
+            found.extend(places.iter().zip(&answers).filter(|(_, exists)| **exists == Some(true)).map(|(place, _)| *place));
+            // The check of a busy parent will wait for it, and must not hold its other keys then.
+            let busy: FxHashSet<_> = places.iter().zip(&answers).filter(|(_, exists)| exists.is_none()).map(|(place, _)| place).collect();
+            let absent =
+                places.iter().zip(keys).zip(&answers).filter(|((place, _), exists)| busy.contains(place) && **exists == Some(false));
+            release_absent(absent.map(|((_, (_, key)), _)| key).collect(), cx).await;
+        }
+        for (at, _) in &parents {
+            let Wanted { key, keys, .. } = &mut self.0[*at];
+            *keys = subset(key, keys, (0..keys.len()).filter(|n| !found.contains(&(*at, *n))))?;
+        }
+        self.0.retain(|wanted| !wanted.keys.is_empty());
+        Ok(())
+    }
+}
+
+/// Those of the `keys` of a foreign key that have these numbers.
+fn subset(key: &ForeignKey, keys: &KeyMap, numbers: impl IntoIterator<Item = usize>) -> Result<KeyMap> {
+    let mut subset = KeyMap::new(key.descriptor()?.columns.len());
+    for n in numbers {
+        subset.insert(value::hash_row(keys.key(n), 0), keys.key(n));
+    }
+    Ok(subset)
 }
 
 /// Looks for the parents of what a load has written so far, if they are many. Unless it `copies`, its source must not see that: what would need plain reads waits for the end.
@@ -92,28 +141,27 @@ pub async fn check_early(copies: bool, cx: &mut ExecContext<'_>) -> Result<()> {
         let Wanted { key, keys, .. } = &cx.state.checks.parents.0[place];
         // A table that refers to itself may still get the parents.
         let own = key.descriptor()?.referenced_table == key.child.id;
-        if keys.len() < PARENT_KEYS_IN_MEMORY.get() || own || key.has_period() || cx.deferred.puts_off(key.timing()) {
+        if keys.len() < PARENT_KEYS_IN_MEMORY.get() || own || key.has_period() || key.gives_region() || cx.deferred.puts_off(key.timing()) {
             continue;
         }
         let parent = ParentKey::new(key, cx)?;
-        if !copies && (!parent.locks.is_locking() || parent.places.is_some()) {
+        if !copies && !parent.locks.is_locking() {
             continue;
         }
         let key = key.clone();
         let keys = std::mem::take(&mut cx.state.checks.parents.0[place].keys);
-        let mut left = KeyMap::new(key.descriptor()?.columns.len());
-        for n in missing_among(&key, &keys, cx).await? {
-            left.insert(value::hash_row(keys.key(n), 0), keys.key(n));
-        }
-        cx.state.checks.parents.0[place].keys = left;
+        // The locks at the gateway come with plain reads.
+        let missing = ParentKey { global: None, ..parent }.missing(keys.len(), |n| keys.key(n), cx).await?;
+        cx.state.checks.parents.0[place].keys = subset(&key, &keys, missing)?;
         cx.state.checks.parents.0[place].turns = Turns::default();
     }
-    if copies { regional::check_early(PARENT_KEYS_IN_MEMORY.get(), cx).await } else { Ok(()) }
+    regional::check_early(PARENT_KEYS_IN_MEMORY.get(), cx).await
 }
 
 /// The same between two batches of a statement that is no load.
 pub(crate) async fn check_many_early(cx: &mut ExecContext<'_>) -> Result<()> {
     let are_many = cx.state.checks.parents.0.iter().any(|wanted| wanted.keys.len() >= PARENT_KEYS_IN_MEMORY.get());
+    let are_many = are_many || regional::has_many_checks(PARENT_KEYS_IN_MEMORY.get(), cx);
     if are_many { Box::pin(check_early(false, cx)).await } else { Ok(()) }
 }
 
@@ -123,11 +171,17 @@ async fn missing_among(key: &ForeignKey, keys: &KeyMap, cx: &mut ExecContext<'_>
         let values: Vec<Vec<Datum>> = (0..keys.len()).map(|n| keys.key(n).to_vec()).collect();
         return Box::pin(super::temporal::uncovered(key, &values, cx)).await;
     }
+    if key.gives_region() {
+        return missing_parents(key, &(0..keys.len()).map(|n| keys.key(n).to_vec()).collect::<Vec<_>>(), cx).await;
+    }
     ParentKey::new(key, cx)?.missing(keys.len(), |n| keys.key(n), cx).await
 }
 
 /// Positions of those of `values` (in child columns' order and types) without a parent. The parents found stay locked.
 pub async fn missing_parents(key: &ForeignKey, values: &[Vec<Datum>], cx: &mut ExecContext<'_>) -> Result<Vec<usize>> {
+    if key.gives_region() {
+        return region_moves::move_to_parents(key, values, None, cx).await;
+    }
     ParentKey::new(key, cx)?.missing(values.len(), |n| &values[n], cx).await
 }
 
@@ -149,7 +203,7 @@ async fn absent(mut wanted: Vec<(Bytes, usize)>, locks: &ParentLocks, cx: &mut E
 }
 
 /// The unique key of the parent that a foreign key refers to.
-struct ParentKey {
+pub(super) struct ParentKey {
     layout: IndexLayout,
     /// For each part of it the place among the child's values, and their type; `None`: the number of a partition.
     parts: Vec<Option<(usize, DataType)>>,
@@ -162,10 +216,12 @@ struct ParentKey {
     /// A parent that is found stays as long as the transaction lasts. One of a table that every region reads at home is not locked where the commit holds to plain reads:
     /// that would be a trip.
     locks: ParentLocks,
+    /// The parent's table, if it is `GLOBAL`.
+    global: Option<Oid>,
 }
 
 impl ParentKey {
-    fn new(key: &ForeignKey, cx: &ExecContext<'_>) -> Result<Self> {
+    pub fn new(key: &ForeignKey, cx: &ExecContext<'_>) -> Result<Self> {
         let (descriptor, child) = (key.descriptor()?, table_of(&key.child)?);
         let parent = cx.relation(descriptor.referenced_table)?;
         let table = table_of(&parent)?;
@@ -187,20 +243,43 @@ impl ParentKey {
             Some(_) if places.is_none() && partitions.is_none() => Some((cx.expressions.row_checks(&parent)?, table.columns.len())),
             _ => None,
         };
-        let at_home = parent.locality == Some(TableLocality::Global) && cx.txn.is_strict();
+        let global = (parent.locality == Some(TableLocality::Global)).then_some(parent.id);
+        let at_home = global.is_some() && cx.txn.is_strict();
         let lock = (!at_home).then(|| Locking { strength: LockStrength::KeyShare, wait: cx.lock_wait(LockWait::Block(None)) });
         let locks = ParentLocks::new(table, &layout, lock)?;
-        Ok(ParentKey { layout, parts, number, places, partitions, locks })
+        Ok(ParentKey { layout, parts, number, places, partitions, locks, global })
+    }
+
+    /// The keys that the parent of a child with these values may have. The number of the region is 0 if its table has none.
+    pub fn candidates(&self, values: &[Datum], cx: &mut ExecContext<'_>) -> Result<Candidates> {
+        let mut parts = self.parts(values, cx)?;
+        let Some(places) = &self.places else {
+            let number = if let (Some(_), Datum::Int4(number)) = (&self.number, &parts[0]) { *number } else { 0 };
+            return Ok(vec![(number, self.layout.key_of_values(&parts)?)]);
+        };
+        let in_region = |number: &i32| {
+            parts[0] = Datum::Int4(*number);
+            Ok((*number, self.layout.key_of_values(&parts)?))
+        };
+        places.iter().flatten().map(in_region).collect()
+    }
+
+    /// Locks the parents of `count` child keys, and returns the region of each that exists.
+    pub async fn locate<'k>(&self, count: usize, key: impl Fn(usize) -> &'k [Datum], cx: &mut ExecContext<'_>) -> Result<Vec<Option<i32>>> {
+        let parents = (0..count).map(|n| self.candidates(key(n), cx)).collect::<Result<Vec<_>>>()?;
+        let home = self.places.as_ref().and_then(|[home, _]| home.first().copied());
+        Box::pin(locate(&parents, home, &self.locks, cx)).await
     }
 
     /// The numbers of those of `count` child keys that have no parent, ascending.
     async fn missing<'k>(&self, count: usize, key: impl Fn(usize) -> &'k [Datum], cx: &mut ExecContext<'_>) -> Result<Vec<usize>> {
-        if self.places.is_some() || self.partitions.is_some() {
+        if self.places.is_some() {
+            let regions = self.locate(count, key, cx).await?;
+            return Ok((0..count).filter(|n| regions[*n].is_none()).collect());
+        }
+        if self.partitions.is_some() {
             let wanted = (0..count).map(|n| self.parts(key(n), cx)).collect::<Result<Vec<_>>>()?;
-            return match self.places.clone() {
-                Some(places) => regional::missing(&self.layout, wanted, places, &self.locks, cx).await,
-                None => self.missing_in_partitions(wanted, cx).await,
-            };
+            return self.missing_in_partitions(wanted, cx).await;
         }
         let mut wanted = Vec::with_capacity(count);
         for n in 0..count {
@@ -208,6 +287,11 @@ impl ParentKey {
                 cx.cancel.go_on().await?;
             }
             wanted.push((self.layout.key_of_values(&self.parts(key(n), cx)?)?, n));
+        }
+        if let Some(table) = self.global.filter(|_| global_parents::can_lock(count, cx)) {
+            let keys: Vec<Bytes> = wanted.into_iter().map(|(key, _)| key).collect();
+            let found = Box::pin(global_parents::found(table, &keys, &self.locks, cx)).await?;
+            return Ok((0..count).filter(|n| !found[*n]).collect());
         }
         absent(wanted, &self.locks, cx).await
     }

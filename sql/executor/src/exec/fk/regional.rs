@@ -10,19 +10,22 @@
 //!   row is proposed there.
 //! * **Where is a parent row?** At home, or else in one of the other regions.
 //!
-//! A value that was just made by `gen_random_uuid()` or `unique_rowid()` counts as new without a look.
+//! A value that was just made by `gen_random_uuid()` or `unique_rowid()` counts as new without a look. A key that includes the table's region
+//! key is in one region (RF1). A value of a regional sequence is looked up only in the region that owns it (RS1).
 
+use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use meridian_clock::controls::Mechanism;
 use meridian_clock::thresholds::REGIONAL_KEY_BATCH;
-use meridian_txn::api::{Columns, Get, Got, LockStrength, LockWait, Locking};
-use rustc_hash::FxHashSet;
+use meridian_txn::api::{Columns, Expect, Get, Got, LockStrength, LockWait, Locking};
+use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::parent_locks::ParentLocks;
-use super::{Check, StatementChecks, UniqueKey, values_of};
+use super::{Check, StatementChecks, UniqueKey, region_key, values_of};
 use crate::catalog::descriptor::{IndexDescriptor, Oid, RelationDescriptor, TableDescriptor};
 use crate::catalog::locality::ByRow;
+use crate::catalog::locality::regional_sequence::KeyOwners;
 use crate::error::Result;
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::dml::describe::unique_violation;
@@ -31,10 +34,11 @@ use crate::exec::scan::layout::IndexLayout;
 use crate::exec::value;
 use crate::plan::expr::Expr;
 use crate::plan::node::{Node, Plan, RowChecks};
-use crate::types::{DataType, Datum};
+use crate::plan::trips::FRESH_VALUES;
+use crate::types::Datum;
 
-/// Functions whose values nobody has had before.
-const FRESH: [&str; 3] = ["gen_random_uuid", "unique_rowid", "uuid_generate_v4"];
+/// The keys and the rows up to which a statement checks other regions without locks.
+const OPTIMISTIC_KEYS_MAX: usize = 64;
 
 /// What the statement knows of unique keys without looking.
 #[derive(Debug, Default)]
@@ -59,7 +63,7 @@ fn spread<'t>(table: &'t TableDescriptor, by_row: &'t ByRow) -> impl Iterator<It
 pub fn note_fresh(relation: &RelationDescriptor, source: &Plan, columns: &[u32], checks: &mut StatementChecks) {
     checks.known.fresh.retain(|(table, _)| *table != relation.id);
     let (Some(_), Node::Values { rows }) = (relation.by_row(), &source.node) else { return };
-    let fresh = |value: Option<&Expr>| matches!(value, Some(Expr::Call { function, .. }) if FRESH.contains(&function.0.name));
+    let fresh = |value: Option<&Expr>| matches!(value, Some(Expr::Call { function, .. }) if FRESH_VALUES.contains(&function.0.name));
     let all = columns.iter().enumerate().filter(|(at, _)| rows.iter().all(|row| fresh(row.get(*at)))).map(|(_, id)| (relation.id, *id));
     checks.known.fresh.extend(all);
 }
@@ -73,6 +77,7 @@ pub(super) fn note(
     cx: &mut ExecContext<'_>,
 ) -> Result<()> {
     let Some(by_row) = relation.by_row() else { return Ok(()) };
+    update_claim(relation, old, Some(new), cx)?;
     for index in spread(table, by_row) {
         let mut had = old.is_some();
         if index.predicate.is_some() {
@@ -91,7 +96,7 @@ pub(super) fn note(
         // If a row only moves to another region, its key stays unique.
         let stays = had && old.is_some_and(|old| value::equal_rows(&values_of(table, &columns, old)[1..], &values[1..]));
         let fresh = old.is_none() && columns.iter().any(|id| cx.state.checks.known.fresh.contains(&(relation.id, *id)));
-        if !null && !stays && !fresh {
+        if !null && !stays && !fresh && !region_key::confines(relation, index, new, cx)? {
             let key = UniqueKey { relation: relation.clone(), index: index.id };
             cx.state.checks.checks.push(Check::Elsewhere { key, values });
         }
@@ -110,21 +115,83 @@ fn has(index: &IndexDescriptor, checks: &RowChecks, row: &[Datum], cx: &mut Exec
     }
 }
 
-/// The same keys in the other regions. `values` begin with the number of their own.
-fn elsewhere(layout: &IndexLayout, by_row: &ByRow, values: &[Datum]) -> Result<Vec<Bytes>> {
-    let mut values = values.to_vec();
-    let own = std::mem::replace(&mut values[0], Datum::Null);
-    let mut keys = Vec::new();
-    for number in by_row.numbers().into_iter().map(Datum::Int4).filter(|number| !value::equal(number, &own)) {
-        values[0] = number;
-        keys.push(layout.key_of_values(&values)?);
+/// RS1: keeps the claim of a row in step with its key and its region.
+pub(super) fn update_claim(
+    relation: &RelationDescriptor,
+    old: Option<&[Datum]>,
+    new: Option<&[Datum]>,
+    cx: &mut ExecContext<'_>,
+) -> Result<()> {
+    let Some(owners) = relation.by_row().and_then(|_| KeyOwners::of(relation)) else { return Ok(()) };
+    let at = crate::catalog::terms::ordinal_of(table_of(relation)?, owners.column)?;
+    let claim = |row: &[Datum]| if let Datum::Int4(region) = row[0] { owners.claim(row[at].as_i64()?, region) } else { None };
+    let (old, new) = (old.and_then(claim), new.and_then(claim));
+    if old == new || Mechanism::KeyClaims.is_off() {
+        return Ok(());
     }
-    Ok(keys)
+    old.map_or(Ok(()), |claim| cx.delete(claim))?;
+    new.map_or(Ok(()), |claim| cx.put(claim, Bytes::new(), Expect::AsRead))
 }
 
-/// How keys are read that must not be there.
-fn proof(cx: &ExecContext<'_>) -> Option<Locking> {
-    if cx.txn.is_strict() { None } else { Some(Locking { strength: LockStrength::Update, wait: cx.lock_wait(LockWait::Block(None)) }) }
+/// A key that must not be in some region.
+struct Probe {
+    /// The position of the row or check that asks.
+    of: usize,
+    region: i32,
+    entry: Bytes,
+    /// Exists if the entry does, and is read in its place (RS1).
+    claim: Option<Bytes>,
+}
+
+/// One unique index in all regions.
+struct Spread {
+    layout: IndexLayout,
+    regions: Vec<i32>,
+    owners: Option<KeyOwners>,
+}
+
+impl Spread {
+    fn new(relation: &RelationDescriptor, index: &IndexDescriptor) -> Result<Self> {
+        let layout = IndexLayout::new(table_of(relation)?, index)?;
+        let owners = KeyOwners::of(relation).filter(|_| layout.primary);
+        Ok(Spread { layout, regions: relation.by_row().map(ByRow::numbers).unwrap_or_default(), owners })
+    }
+
+    /// The same key in each region. `values` begin with the number of a region.
+    fn probes(&self, of: usize, values: &[Datum]) -> Result<Vec<Probe>> {
+        let mut values = values.to_vec();
+        let in_region = |region: &i32| {
+            values[0] = Datum::Int4(*region);
+            let claim = self.owners.as_ref().and_then(|owners| owners.claim(values.get(1)?.as_i64()?, *region));
+            Ok(Probe { of, region: *region, entry: self.layout.key_of_values(&values)?, claim })
+        };
+        self.regions.iter().map(in_region).collect()
+    }
+
+    /// The same without the key's own region.
+    fn elsewhere(&self, of: usize, values: &[Datum]) -> Result<Vec<Probe>> {
+        Ok(self.probes(of, values)?.into_iter().filter(|probe| Datum::Int4(probe.region) != values[0]).collect())
+    }
+}
+
+/// The lock for so many keys that must not be there. `None`: the commit validates plain reads. Below SERIALIZABLE only a small statement that
+/// is a whole transaction does so, because it can run again unnoticed.
+fn proof(keys: usize, cx: &ExecContext<'_>) -> Option<Locking> {
+    let is_optimistic =
+        cx.autocommit && !cx.txn.has_restarted() && keys <= OPTIMISTIC_KEYS_MAX && cx.state.affected <= OPTIMISTIC_KEYS_MAX as u64;
+    (!cx.txn.is_strict() && !is_optimistic).then(|| Locking { strength: LockStrength::Update, wait: cx.lock_wait(LockWait::Block(None)) })
+}
+
+/// Those of `keys` that are there. The others stay absent until the commit.
+async fn existing(mut keys: Vec<Bytes>, cx: &mut ExecContext<'_>) -> Result<FxHashSet<Bytes>> {
+    // In key order, so that two transactions with the same keys do not deadlock.
+    keys.sort_unstable();
+    let (lock, statement) = (proof(keys.len(), cx), cx.txn.statement_state());
+    cx.txn.see_own_writes();
+    cx.txn.insist(true);
+    let there = found(&keys, lock, cx).await;
+    cx.txn.resume_statement(statement);
+    Ok(keys.into_iter().zip(there?).filter_map(|(key, is_there)| is_there.then_some(key)).collect())
 }
 
 /// Which of `keys` are there.
@@ -133,50 +200,64 @@ async fn found(keys: &[Bytes], lock: Option<Locking>, cx: &mut ExecContext<'_>) 
     Ok(cx.get(gets).await?.iter().map(|got| matches!(got, Got::Value(Some(_)))).collect())
 }
 
-/// `23505` for a key that another region has.
+/// The entries of `probes` that are there. A claim proves nothing: its row may be about to be deleted, or it may be left from earlier owners.
+async fn taken(probes: &[Probe], cx: &mut ExecContext<'_>) -> Result<FxHashSet<Bytes>> {
+    let mut there = existing(probes.iter().map(|probe| probe.claim.as_ref().unwrap_or(&probe.entry).clone()).collect(), cx).await?;
+    let claimed: Vec<&Probe> = probes.iter().filter(|probe| probe.claim.as_ref().is_some_and(|claim| there.contains(claim))).collect();
+    if claimed.is_empty() {
+        return Ok(there);
+    }
+    let doubted: FxHashSet<usize> = claimed.iter().map(|probe| probe.of).collect();
+    let doubted = probes.iter().filter(|probe| doubted.contains(&probe.of));
+    let (claims, entries): (Vec<Bytes>, Vec<Bytes>) = doubted.filter_map(|probe| Some((probe.claim.clone()?, probe.entry.clone()))).unzip();
+    // The writer of the row needs its claims to commit, and the locks on the entries take their place.
+    let locked: Vec<Bytes> =
+        claims.into_iter().filter(|claim| cx.txn.lock_strength(claim).is_some() && cx.txn.own_write(claim).is_none()).collect();
+    cx.txn.unlock(&locked).await;
+    there.extend(existing(entries, cx).await?);
+    Ok(there)
+}
+
+/// `23505` for a key that two regions have.
 pub(super) async fn check(checks: &[(UniqueKey, Vec<Datum>)], cx: &mut ExecContext<'_>) -> Result<()> {
     if checks.is_empty() {
         return Ok(());
     }
-    // What the statement itself has written is to be seen.
-    cx.txn.begin_statement();
-    let mut known = std::mem::take(&mut cx.state.checks.known.absent);
-    if !known.is_empty() {
-        // These keys were absent before the statement wrote. Another row of the statement may have them now.
-        for (key, values) in checks {
-            let (table, index) = key.index()?;
-            known.remove(&IndexLayout::new(table, index)?.key_of_values(values)?);
-        }
-    }
+    let (known, mut indexes) = (std::mem::take(&mut cx.state.checks.known.absent), FxHashMap::default());
     for checks in checks.chunks(REGIONAL_KEY_BATCH.get()) {
-        let mut wanted: Vec<(Bytes, usize)> = Vec::new();
-        let mut layout: Option<(IndexLayout, &UniqueKey)> = None;
+        let mut probes = Vec::new();
         for (at, (key, values)) in checks.iter().enumerate() {
-            let (table, index) = key.index()?;
-            let Some(by_row) = key.relation.by_row() else { continue };
-            if layout.as_ref().is_none_or(|(_, of)| of.relation.id != key.relation.id || of.index != key.index) {
-                layout = Some((IndexLayout::new(table, index)?, key));
-            }
-            if let Some((layout, _)) = &layout {
-                wanted.extend(elsewhere(layout, by_row, values)?.into_iter().filter(|key| !known.contains(key)).map(|key| (key, at)));
-            }
+            let spread = match indexes.entry((key.relation.id, key.index)) {
+                Entry::Occupied(known) => known.into_mut(),
+                Entry::Vacant(new) => new.insert(Spread::new(&key.relation, key.index()?.1)?),
+            };
+            probes.extend(spread.elsewhere(at, values)?);
         }
-        // In key order, so that two transactions with the same keys do not deadlock.
-        wanted.sort_unstable();
-        let keys: Vec<Bytes> = wanted.iter().map(|(key, _)| key.clone()).collect();
-        let there = found(&keys, proof(cx), cx).await?;
-        if let Some(((_, at), _)) = wanted.iter().zip(there).find(|(_, there)| *there) {
-            let (key, values) = &checks[*at];
-            return Err(unique_violation(&cx.catalog, &key.relation, key.index()?.1, values));
+        // These keys were absent before the statement wrote. Another row of the statement may have them now.
+        probes.retain(|Probe { entry, .. }| !known.contains(entry) || cx.txn.own_write(entry).is_some() || cx.txn.may_have_spilled(entry));
+        let there = taken(&probes, cx).await?;
+        for (key, values) in probes.iter().filter(|probe| there.contains(&probe.entry)).map(|probe| &checks[probe.of]).collect::<Vec<_>>() {
+            // The statement may have moved the row itself there since it wrote the key.
+            let spread = Spread::new(&key.relation, key.index()?.1)?;
+            let entries: Vec<Bytes> = spread.probes(0, values)?.into_iter().map(|probe| probe.entry).collect();
+            let has_left = cx.own_write(&spread.layout.key_of_values(values)?).await? == Some(None);
+            if !has_left || entries.iter().filter(|entry| there.contains(*entry)).count() > 1 || !cx.deferred.separation.is_possible {
+                return Err(unique_violation(&cx.catalog, &key.relation, key.index()?.1, values));
+            }
         }
     }
     Ok(())
 }
 
+/// Whether the statement has noted at least so many checks, and the last one is of a key in other regions.
+pub(super) fn has_many_checks(count: usize, cx: &ExecContext<'_>) -> bool {
+    cx.state.checks.checks.len() >= count && matches!(cx.state.checks.checks.last(), Some(Check::Elsewhere { .. }))
+}
+
 /// Looks up the keys of what a load has written so far, if they are more than `few`. Of two rows with the same key the later one finds the other.
 pub(super) async fn check_early(few: usize, cx: &mut ExecContext<'_>) -> Result<()> {
     let checks = &mut cx.state.checks.checks;
-    if checks.len() < few {
+    if checks.len() < few || !checks.iter().rev().take(few).any(|check| matches!(check, Check::Elsewhere { .. })) {
         return Ok(());
     }
     let mut keys = Vec::new();
@@ -200,36 +281,47 @@ pub async fn propose_where_found(
 ) -> Result<()> {
     let (Some(by_row), table) = (relation.by_row(), table_of(relation)?) else { return Ok(()) };
     let Some(place) = table.columns.iter().position(|column| column.id == by_row.column) else { return Ok(()) };
-    let regions = by_row.values(table);
-    let asked: Vec<&IndexDescriptor> = spread(table, by_row).filter(|index| arbiters.is_empty() || arbiters.contains(&index.id)).collect();
-    for index in asked {
-        let (layout, columns) = (IndexLayout::new(table, index)?, index.keys.iter().map(|key| key.column).collect::<Vec<u32>>());
-        let mut here: Vec<(Bytes, usize, Vec<Datum>)> = Vec::new();
+    let is_arbiter = |index: &IndexDescriptor| arbiters.is_empty() || arbiters.contains(&index.id);
+    let (mut keys, mut others) = (Vec::new(), Vec::new());
+    for index in spread(table, by_row).collect::<Vec<_>>() {
+        let (spread, columns) = (Spread::new(relation, index)?, index.keys.iter().map(|key| key.column).collect::<Vec<u32>>());
         for (at, row) in rows.iter().enumerate() {
             let values = values_of(table, &columns, row);
-            if !values.iter().any(Datum::is_null) && has(index, checks, row, cx)? {
-                here.push((layout.key_of_values(&values)?, at, values));
-            }
-        }
-        let there = found(&here.iter().map(|(key, ..)| key.clone()).collect::<Vec<_>>(), None, cx).await?;
-        let mut wanted: Vec<(Bytes, usize)> = Vec::new();
-        for ((_, at, values), _) in here.iter().zip(there).filter(|(_, there)| !there) {
-            wanted.extend(elsewhere(&layout, by_row, values)?.into_iter().map(|key| (key, *at)));
-        }
-        wanted.sort_unstable();
-        let there = found(&wanted.iter().map(|(key, _)| key.clone()).collect::<Vec<_>>(), proof(cx), cx).await?;
-        for ((key, at), there) in wanted.into_iter().zip(there) {
-            if !there {
-                cx.state.checks.known.absent.insert(key);
+            if values.iter().any(Datum::is_null) || !has(index, checks, row, cx)? || region_key::confines(relation, index, row, cx)? {
                 continue;
             }
-            let number = value::decode_key(&mut &key[layout.prefix.len()..], DataType::INT4, false)?;
-            if let Some((_, region)) = regions.iter().find(|(n, _)| value::equal(&Datum::Int4(*n), &number)) {
-                (rows[at][0], rows[at][place]) = (number, region.clone());
+            match is_arbiter(index) {
+                true => keys.push((spread.layout.key_of_values(&values)?, spread.elsewhere(at, &values)?)),
+                false => others.extend(spread.elsewhere(at, &values)?),
             }
         }
     }
+    let here = found(&keys.iter().map(|(key, _)| key.clone()).collect::<Vec<_>>(), None, cx).await?;
+    let mut probes: Vec<Probe> = keys.into_iter().zip(here).filter(|(_, is_here)| !is_here).flat_map(|((_, probes), _)| probes).collect();
+    // A row that is inserted needs its other keys checked too, so they share the trip. Locks on them would be in the way if it is not.
+    let (of_arbiters, asking) = (probes.len(), probes.iter().map(|probe| probe.of).collect::<FxHashSet<usize>>());
+    if proof(probes.len() + others.len(), cx).is_none() {
+        probes.extend(others.into_iter().filter(|probe| asking.contains(&probe.of)));
+    }
+    let (there, regions) = (taken(&probes, cx).await?, by_row.values(table));
+    for (n, Probe { of, region, entry, .. }) in probes.into_iter().enumerate() {
+        if !there.contains(&entry) {
+            cx.state.checks.known.absent.insert(entry);
+        } else if let Some((_, name)) = regions.iter().find(|(number, _)| *number == region && n < of_arbiters) {
+            (rows[of][0], rows[of][place]) = (Datum::Int4(region), name.clone());
+        }
+    }
     Ok(())
+}
+
+/// Whether the gateway is in a region, so that a round of requests may be a long trip.
+pub(in crate::exec) fn has_regions(cx: &ExecContext<'_>) -> bool {
+    cx.session.region().is_some()
+}
+
+/// The number that the gateway's region has in the database of `relation`.
+pub(in crate::exec) fn home(relation: &RelationDescriptor, cx: &ExecContext<'_>) -> Option<i32> {
+    Some(cx.catalog.databases.get(&relation.database)?.regions.as_ref()?.named(cx.session.region()?)?.number)
 }
 
 /// The numbers under which a row of `parent` may stand: that of this gateway's region, and those of the others. `None`: the key says which it is.
@@ -238,34 +330,4 @@ pub(super) fn places(parent: &RelationDescriptor, index: &IndexDescriptor, cx: &
     let home = cx.session.region();
     let (near, far): (Vec<_>, Vec<_>) = by_row.regions(table_of(parent)?).into_iter().partition(|(_, name)| home == Some(name.as_str()));
     Ok(Some([near, far].map(|regions| regions.into_iter().map(|(number, _)| number).collect())))
-}
-
-/// Which of `wanted`, keys that begin with a number, have no row under any of the numbers. Those of one place are looked up together, and the next place is asked only for
-/// what is still missing.
-pub(super) async fn missing(
-    layout: &IndexLayout,
-    mut wanted: Vec<Vec<Datum>>,
-    places: [Vec<i32>; 2],
-    locks: &ParentLocks,
-    cx: &mut ExecContext<'_>,
-) -> Result<Vec<usize>> {
-    let mut missing: Vec<usize> = (0..wanted.len()).collect();
-    for numbers in places {
-        let mut keys = Vec::with_capacity(missing.len() * numbers.len());
-        for at in &missing {
-            for number in &numbers {
-                wanted[*at][0] = Datum::Int4(*number);
-                keys.push((layout.key_of_values(&wanted[*at])?, *at));
-            }
-        }
-        // In key order, so that two transactions with the same parents do not deadlock.
-        keys.sort_unstable();
-        let mut seen: FxHashSet<usize> = FxHashSet::default();
-        for keys in keys.chunks(REGIONAL_KEY_BATCH.get()) {
-            let there = locks.found(&keys.iter().map(|(key, _)| key.clone()).collect::<Vec<_>>(), cx).await?;
-            seen.extend(keys.iter().zip(there).filter(|(_, there)| *there).map(|((_, at), _)| *at));
-        }
-        missing.retain(|at| !seen.contains(at));
-    }
-    Ok(missing)
 }

@@ -185,10 +185,11 @@ fn may_move(update: &Update, table: &TableDescriptor, ordinals: &[usize]) -> boo
             }
         }
     }
+    let region_key = update.table.region_key().map_or(&[][..], |(_, key)| &key.columns);
     changed
         .iter()
         .filter_map(|ordinal| table.columns.get(*ordinal))
-        .any(|column| table.primary.keys.iter().any(|key| key.column == column.id))
+        .any(|column| region_key.contains(&column.id) || table.primary.keys.iter().any(|key| key.column == column.id))
 }
 
 /// Follows the table's columns through a plan.

@@ -198,6 +198,10 @@ fn wire_aggregate(groups: &[Expr], calls: &[AggregateCall], cx: &mut EvalCx<'_>,
 pub struct SqlPrograms;
 
 impl ProgramEvaluator for SqlPrograms {
+    fn row_keys(&self, mapping: &[u8], entries: &[(&Key, &Bytes)]) -> Vec<Key> {
+        crate::exec::scan::row_prefetch::row_keys(mapping, entries)
+    }
+
     fn start(&self, program: &Bytes) -> Result<Box<dyn Program>, String> {
         let (program, fields) = grown::read::<ScanProgram>(program).map_err(|e| e.to_string())?;
         if !fields.all_taken() {

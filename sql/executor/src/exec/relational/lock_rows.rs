@@ -33,6 +33,7 @@ use crate::exec::context::{ExecContext, node_id, table_of};
 use crate::exec::dml::describe::describe_key;
 use crate::exec::dml::reentry::already_modified;
 use crate::exec::dml::written_rows::{may_be_written_later, written_later};
+use crate::exec::fk::global_parents;
 use crate::exec::scan::layout::{EntryReader, IndexLayout};
 use crate::exec::{Operator, value, walk};
 use crate::plan::logical::{TABLEOID_COLUMN, has_effects};
@@ -277,6 +278,9 @@ async fn lock_targets(
     for of_table in places.chunk_by(|a, b| std::ptr::eq(a.1, b.1)).collect::<Vec<_>>() {
         let answers = rest.split_off_mut(..of_table.len()).unwrap_or_default();
         let keys: Vec<&Key> = of_table.iter().map(|(_, _, key)| key).collect();
+        if let Some(parent) = global_parents::excluded_by(&of_table[0].1.target.table, Some(of_table[0].1.lock)) {
+            Box::pin(global_parents::exclude_children_of_answers(parent, &keys, answers, cx)).await?;
+        }
         cx.load_answers(keys, answers, &of_table[0].1.reader, true).await?;
     }
     if may_be_written_later(cx) || (cx.state.reentry.is_possible && cx.state.routine_calls > 0) {

@@ -22,11 +22,13 @@ use crate::error::Result;
 use crate::exec::batch::RowBatch;
 use crate::exec::columns::{Batch, Rest};
 use crate::exec::context::ExecContext;
+use crate::exec::fk::region_key::only_region;
 use crate::exec::scan::layout::EntryReader;
 use crate::exec::scan::ranges::{self, Stretch};
-use crate::exec::scan::{Access, get_rows, primary_keys};
+use crate::exec::scan::{Access, get_rows, primary_keys, row_prefetch};
 use crate::exec::{Columnar, Operator, walk};
 use crate::plan::node::{JoinKind, Node, Plan, Scan};
+use crate::plan::region_key::region_of;
 
 /// State of a `LookupJoin`.
 pub struct LookupJoin {
@@ -142,11 +144,13 @@ impl LookupJoin {
         let mut asked = Asked::default();
         let mut wanted: Vec<Vec<usize>> = Vec::with_capacity(left.len);
         let mut elsewhere: Vec<(usize, Vec<Stretch>)> = Vec::new();
+        let has_parent = scan.table.region_key().is_some();
+        let only = if has_parent { Box::pin(only_region(scan, &left.rows().collect::<Vec<_>>(), cx)).await? } else { None };
         {
             let mut ecx = cx.eval();
             let (mut of_row, mut others) = (Vec::new(), Vec::new());
             for row in left.rows() {
-                for range in &scan.ranges {
+                for range in scan.ranges.iter().filter(|range| only.is_none() || region_of(range) == only) {
                     let out = if range.elsewhere { &mut others } else { &mut of_row };
                     ranges::stretches(&access.layout, range, row, &mut ecx, out)?;
                 }
@@ -157,6 +161,8 @@ impl LookupJoin {
             }
         }
         let lock = scan.lock.map(|l| Locking { strength: l.strength, wait: cx.lock_wait(l.wait) });
+        let of_first_row = asked.stretches.iter().take(scan.ranges.len()).chain(elsewhere.first().and_then(|(_, others)| others.first()));
+        let prefetches = lock.is_none() && row_prefetch::begin(access, of_first_row.map(Stretch::start), cx);
         let mut entries = read_stretches(access, &asked.stretches, most, lock, cx).await?;
         if !elsewhere.is_empty() {
             let there: FxHashSet<usize> = entries.iter().map(|(number, ..)| *number).collect();
@@ -168,6 +174,9 @@ impl LookupJoin {
             }
             let more = read_stretches(access, &asked.stretches[first..], most, lock, cx).await?;
             entries.extend(more.into_iter().map(|(number, key, value)| (first + number, key, value)));
+        }
+        if prefetches {
+            cx.txn.prefetch_rows(None);
         }
         crate::exec::monitor::count_scan(scan, left.len, entries.len(), cx);
         self.looked_up += (left.len + if scan.fetch_primary { entries.len() } else { 0 }) as u64;

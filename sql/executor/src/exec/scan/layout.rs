@@ -280,6 +280,26 @@ impl IndexLayout {
         Ok(key.into())
     }
 
+    /// A layout of a primary index that can only build keys.
+    pub(super) fn of_keys(prefix: Vec<u8>, keys: Vec<KeyPart>, buckets: Option<Buckets>) -> Self {
+        let (suffix, values, suffix_values, terms, vectors) = Default::default();
+        IndexLayout {
+            id: 0,
+            primary: true,
+            unique: true,
+            nulls_equal: false,
+            computed: false,
+            prefix,
+            buckets,
+            keys,
+            suffix,
+            values,
+            suffix_values,
+            terms,
+            vectors,
+        }
+    }
+
     /// The value of a row's entry.
     pub fn value(&self, row: &[Datum]) -> Bytes {
         self.written(row, value::RowWriter::new()).into()

@@ -21,6 +21,7 @@ mod nearest;
 mod other_regions;
 mod pieces;
 pub mod ranges;
+pub(super) mod row_prefetch;
 mod skip_scan;
 mod spread;
 mod terms;
@@ -47,12 +48,14 @@ use super::columns::{Batch, Rest};
 use super::context::{ExecContext, table_of};
 use super::dml::reentry::WaitingRows;
 use super::dml::written_rows::{may_be_written_later, written_later};
+use super::fk::{global_parents, region_key};
 use super::program::{self, ScanProgram};
 use super::relational::limit::count_of;
 use super::{Columnar, setting_order, subquery, walk};
 use crate::error::{Result, SqlError, SqlState};
 use crate::plan::expr::Expr;
 use crate::plan::node::{Extent, IndexRange, Node, Plan, Scan};
+use crate::plan::region_key::region_of;
 use crate::types::Datum;
 
 /// The sizes of the pages that come from another region.
@@ -122,6 +125,10 @@ struct Started {
     absent_keys: Vec<Key>,
     /// This many stretches are requested together. Their rows come in order.
     together: usize,
+    /// One of the stretches that were requested together had more than a page.
+    has_long_stretch: bool,
+    /// Set if the locked rows are parents that children lock at their gateways.
+    global_parent: Option<(u32, LockWait)>,
     /// What programs on this node have handed over, in order.
     handed: VecDeque<Batch>,
     /// In place of the stretches: rows come in order, although several tasks read.
@@ -314,6 +321,8 @@ impl ScanOperator {
             in_other_regions: false,
             absent_keys: Vec::new(),
             together,
+            has_long_stretch: false,
+            global_parent: global_parents::excluded_by(&scan.table, lock),
             handed: VecDeque::new(),
             part,
             step: 1,
@@ -345,11 +354,7 @@ fn filters_lazily(scan: &Scan, cx: &ExecContext<'_>) -> bool {
 
 /// Whether a scan reads rows of several regions, through which no order goes.
 fn crosses_regions(scan: &Scan) -> bool {
-    let number = |range: &IndexRange| match range.equal.first() {
-        Some(Expr::Const { value: Datum::Int4(number), .. }) => Some(*number),
-        _ => None,
-    };
-    let mut numbers = scan.ranges.iter().map(number);
+    let mut numbers = scan.ranges.iter().map(region_of);
     let first = numbers.next().flatten();
     scan.table.by_row().is_some() && first.is_some() && numbers.any(|number| number != first)
 }
@@ -357,17 +362,21 @@ fn crosses_regions(scan: &Scan) -> bool {
 /// The stretches of the index that a scan reads, and those for what is not found there.
 async fn stretches_of(scan: &Scan, layout: &IndexLayout, cx: &mut ExecContext<'_>) -> Result<(Vec<Stretch>, Vec<Stretch>)> {
     let (mut stretches, mut elsewhere) = (Vec::new(), Vec::new());
+    // A lookup by a unique key asks for the parent only if it finds nothing at home.
+    let has_parent = scan.table.region_key().is_some() && !scan.ranges.iter().any(|range| range.elsewhere);
+    let only = if has_parent { Box::pin(region_key::only_region(scan, &[&[]], cx)).await? } else { None };
+    let is_skipped = |range: &IndexRange| only.is_some() && region_of(range) != only;
     if scan.ranges.is_empty() {
         ranges::stretches(layout, &IndexRange::default(), &[], &mut cx.eval(), &mut stretches)?;
     } else if scan.ranges.iter().any(|r| walk::any_suspends(r.equal.iter().chain(r.lower.iter().chain(&r.upper).map(|b| &b.0)))) {
-        for range in &scan.ranges {
+        for range in scan.ranges.iter().filter(|range| !is_skipped(range)).collect::<Vec<_>>() {
             let settled = settle_range(range, cx).await?;
             let out = if range.elsewhere { &mut elsewhere } else { &mut stretches };
             ranges::stretches(layout, &settled, &[], &mut cx.eval(), out)?;
         }
     } else {
         let mut ecx = cx.eval();
-        for range in &scan.ranges {
+        for range in scan.ranges.iter().filter(|range| !is_skipped(range)) {
             ranges::stretches(layout, range, &[], &mut ecx, if range.elsewhere { &mut elsewhere } else { &mut stretches })?;
         }
     }
@@ -386,10 +395,26 @@ async fn settle_range(range: &IndexRange, cx: &mut ExecContext<'_>) -> Result<In
 
 impl Started {
     /// Reads the next entries; `None` when every stretch is read.
-    async fn entries(&mut self, cx: &mut ExecContext<'_>) -> Result<Option<Vec<(Key, Bytes)>>> {
+    async fn entries(&mut self, scan: &Scan, cx: &mut ExecContext<'_>) -> Result<Option<Vec<(Key, Bytes)>>> {
         if !self.unfetched.is_empty() {
             return Ok(Some(std::mem::take(&mut self.unfetched)));
         }
+        if self.stretches.is_empty() && self.missing > 0 && !self.elsewhere.is_empty() {
+            let elsewhere = std::mem::take(&mut self.elsewhere);
+            if Box::pin(region_key::only_region(scan, &[&[]], cx)).await?.is_none() {
+                (self.stretches, self.in_other_regions) = (elsewhere.into(), true);
+            }
+        }
+        let ends = [self.stretches.front(), self.stretches.back()];
+        let prefetches = self.lock.is_none() && row_prefetch::begin(&self.access, ends.into_iter().flatten().map(Stretch::start), cx);
+        let entries = self.read_entries(cx).await;
+        if prefetches {
+            cx.txn.prefetch_rows(None);
+        }
+        entries
+    }
+
+    async fn read_entries(&mut self, cx: &mut ExecContext<'_>) -> Result<Option<Vec<(Key, Bytes)>>> {
         match self.part {
             Part::Tops(most) if !self.stretches.is_empty() => return self.tops(most, cx).await.map(Some),
             Part::Firsts(columns) if !self.stretches.is_empty() => return self.firsts(columns, cx).await.map(Some),
@@ -398,17 +423,25 @@ impl Started {
         if let Some(nearest) = self.nearest.as_mut().filter(|_| self.stretches.is_empty()) {
             self.stretches = Box::pin(nearest.next(cx)).await?.into();
         }
-        if self.stretches.is_empty() && self.missing > 0 {
-            self.stretches = std::mem::take(&mut self.elsewhere).into();
-            self.in_other_regions = true;
-        }
         match self.stretches.front() {
             None => Ok(None),
             Some(Stretch::Point(_)) if self.program.is_none() => self.points(cx).await.map(Some),
             Some(_) if self.in_parts && self.stretches.len() > 1 => self.pages(cx).await.map(Some),
-            Some(_) if self.together > 1 && self.stretches.len() > 1 => self.pages_in_order(cx).await.map(Some),
+            Some(_) if self.together > 1 && self.stretches.len() > 1 => {
+                let count = self.stretches.iter().take(self.together).take_while(|s| matches!(s, Stretch::Span(_))).count();
+                self.pages_in_order(count, cx).await.map(Some)
+            }
+            Some(_) if let count @ 2.. = self.far_stretches(cx) => Box::pin(self.pages_in_order(count, cx)).await.map(Some),
             Some(_) => self.page(cx).await.map(Some),
         }
+    }
+
+    /// How many of the next stretches share one trip to other regions. That is worth reading entries that a limit may leave unused.
+    fn far_stretches(&self, cx: &ExecContext<'_>) -> usize {
+        if self.has_long_stretch || self.stretches.len() < 2 || self.lock.is_some() && self.access.primary.is_none() {
+            return 0;
+        }
+        self.stretches.iter().take(BATCHED_SPANS.get()).take_while(|stretch| cx.txn.is_in_other_region(stretch.start())).count()
     }
 
     async fn points(&mut self, cx: &mut ExecContext<'_>) -> Result<Vec<(Key, Bytes)>> {
@@ -497,19 +530,22 @@ impl Started {
         Ok(rows)
     }
 
-    /// The next few stretches, up to the first that has more than a page.
-    async fn pages_in_order(&mut self, cx: &mut ExecContext<'_>) -> Result<Vec<(Key, Bytes)>> {
-        let count = self.stretches.iter().take(self.together).take_while(|s| matches!(s, Stretch::Span(_))).count();
+    /// The next `count` stretches, up to the first that has more than a page.
+    async fn pages_in_order(&mut self, count: usize, cx: &mut ExecContext<'_>) -> Result<Vec<(Key, Bytes)>> {
         let mut asked: VecDeque<Stretch> = self.stretches.drain(..count).collect();
         let scans = asked.iter().map(|stretch| self.scan_of(stretch.clone())).collect();
         let mut rows = Vec::new();
         for page in cx.scan_many(scans).await? {
             rows.extend(page.rows);
             asked.pop_front();
+            self.handed.extend(page.handed.map(program::taken).transpose()?.into_iter().flatten());
             if let Some(resume) = page.resume {
                 // Long ones are read one by one; what was read behind this one is read again in its turn.
-                self.together = 1;
+                (self.together, self.has_long_stretch) = (1, true);
                 asked.push_front(Stretch::Span(resume));
+                break;
+            }
+            if !self.handed.is_empty() {
                 break;
             }
         }
@@ -552,6 +588,11 @@ impl Started {
             let later = Box::pin(written_later(entries.iter().map(|(key, _)| key.clone()).collect(), cx)).await?;
             entries.retain(|(key, _)| !later.contains(key));
         }
+        if let Some((table, wait)) = self.global_parent.filter(|_| self.access.primary.is_none()) {
+            let skipped =
+                Box::pin(global_parents::exclude_children(table, entries.iter().map(|(key, _)| key.clone()).collect(), wait, cx)).await?;
+            entries.retain(|(key, _)| !skipped.contains(key));
+        }
         if let Some(program) = &self.program {
             return program::decoded(&entries, program.width);
         }
@@ -564,9 +605,15 @@ impl Started {
                 }
             }
             Some((primary, reader)) => {
-                let mut keys =
-                    primary_keys(&self.access.reader, primary, entries.iter().take(self.fetched_max).map(|(key, value)| (key, value)))?;
-                let rows = fetch_rows(reader, &keys, self.lock, cx).await?;
+                let wanted = self.lock_rows.min(self.left.filter(|_| !self.filter_here).unwrap_or(u64::MAX));
+                let most = self.fetched_max.min(usize::try_from(wanted).unwrap_or(usize::MAX));
+                let mut keys = primary_keys(&self.access.reader, primary, entries.iter().take(most).map(|(key, value)| (key, value)))?;
+                let mut rows = fetch_rows(reader, &keys, self.lock, cx).await?;
+                if let Some((table, wait)) = self.global_parent {
+                    let locked = keys.iter().zip(&rows).filter(|(_, row)| row.is_some()).map(|(key, _)| key.clone()).collect();
+                    let skipped = Box::pin(global_parents::exclude_children(table, locked, wait, cx)).await?;
+                    keys.iter().zip(&mut rows).filter(|(key, _)| skipped.contains(key)).for_each(|(_, row)| *row = None);
+                }
                 self.fetched_max = next_fetch(self.fetched_max, rows.len(), keys.len());
                 keys.truncate(rows.len());
                 self.unfetched = entries.drain(rows.len()..).collect();
@@ -736,7 +783,7 @@ impl Columnar for ScanOperator {
             let (mut batch, first) = match self.waiting.next().map(|row| (row, 0)).or_else(|| self.untested.take()) {
                 Some(rows) => rows,
                 None => {
-                    let Some(entries) = state.entries(cx).await.map_err(|e| name_relation(e, &scan.table.name))? else {
+                    let Some(entries) = state.entries(scan, cx).await.map_err(|e| name_relation(e, &scan.table.name))? else {
                         self.state = Some(state);
                         return Ok(None);
                     };

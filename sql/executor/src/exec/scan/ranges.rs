@@ -30,6 +30,14 @@ impl Stretch {
         }
     }
 
+    /// Its least key.
+    pub(in crate::exec) fn start(&self) -> &Bytes {
+        match self {
+            Stretch::Span(span) => &span.start,
+            Stretch::Point(key) => key,
+        }
+    }
+
     /// Whether the key lies inside.
     pub fn contains(&self, key: &[u8]) -> bool {
         match self {

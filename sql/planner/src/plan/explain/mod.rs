@@ -101,6 +101,20 @@ pub fn print(plan: &Plan, options: &ExplainOptions, session: &SessionView, figur
 
 /// What EXPLAIN answers: a row for each line of text, or one with the whole document.
 pub fn print_with(plan: &Plan, options: &ExplainOptions, session: &SessionView, figures: FigureSource<'_>, around: &Around) -> Vec<String> {
+    print_with_trips(plan, options, session, figures, around, None)
+}
+
+/// The same, followed by the expected trips between regions.
+pub fn print_with_trips(
+    plan: &Plan,
+    options: &ExplainOptions,
+    session: &SessionView,
+    figures: FigureSource<'_>,
+    around: &Around,
+    estimate: Option<&super::trips::TripEstimate>,
+) -> Vec<String> {
+    let mut members = around.members();
+    members.extend(estimate.into_iter().flat_map(|of| [("Region Trips", json!(of.trips)), ("Region Trip Reasons", json!(of.reasons))]));
     let mut printer = Printer { session, tables: Tables::new() };
     if options.verbose {
         let mut tables = Tables::new();
@@ -111,17 +125,21 @@ pub fn print_with(plan: &Plan, options: &ExplainOptions, session: &SessionView, 
     match options.format {
         ExplainFormat::Text => {
             let mut lines = text(plan, options, &printer, figures);
+            if let Some(estimate) = estimate {
+                lines.push(format!("Region Trips: {}", estimate.trips));
+                lines.extend(estimate.reasons.iter().map(|reason| format!("  {reason}")));
+            }
             lines.extend(around.lines());
             lines
         }
         ExplainFormat::Json => {
             let mut query = Map::new();
             query.insert("Plan".into(), node());
-            query.extend(around.members().into_iter().map(|(name, value)| (name.to_owned(), value)));
+            query.extend(members.into_iter().map(|(name, value)| (name.to_owned(), value)));
             vec![serde_json::to_string_pretty(&json!([query])).unwrap_or_default()]
         }
-        ExplainFormat::Xml => vec![markup::xml(&node(), &around.members())],
-        ExplainFormat::Yaml => vec![markup::yaml(&node(), &around.members())],
+        ExplainFormat::Xml => vec![markup::xml(&node(), &members)],
+        ExplainFormat::Yaml => vec![markup::yaml(&node(), &members)],
     }
 }
 

@@ -12,6 +12,7 @@ use super::estimate::Estimates;
 use super::group::pushable;
 use super::prune::{Partitions, partitions};
 use super::pushdown::comparison;
+use super::regions::trip_cost;
 use super::selectivity::{EQUAL, ONE_SIDE, of_prefix, within};
 use super::skip_scan;
 use super::terms::{self, Found};
@@ -188,8 +189,9 @@ pub(super) fn best(request: &Request<'_>) -> Option<Path> {
             false => Some(path(request, table, index, &sargs, &partitions, &answered)),
         };
         let under = skip_scan::under(request, table, index, &sargs, &partitions, &answered);
-        for path in path.into_iter().chain(under) {
-            if best.as_ref().is_none_or(|b| path.cost < b.cost * 0.9999) {
+        for mut path in path.into_iter().chain(under) {
+            path.cost += trip_cost(&path);
+            if best.as_ref().is_none_or(|b| path.cost - trip_cost(b) < (b.cost - trip_cost(b)) * 0.9999) {
                 best = Some(path);
             }
         }

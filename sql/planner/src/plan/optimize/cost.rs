@@ -6,6 +6,8 @@ use crate::plan::expr::Expr;
 pub(super) const UNKNOWN_ROWS: f64 = crate::catalog::growth::DEFAULT_ROWS as f64;
 /// One round of requests to ranges.
 pub(super) const ROUND: f64 = 4.0;
+/// A round to another region: some 50 ms, in which a node reads about 100,000 index entries.
+pub(super) const TRIP: f64 = 1000.0;
 /// Reading one index entry.
 pub(super) const ENTRY: f64 = 0.01;
 /// Reading one row of many in columns.

@@ -313,7 +313,9 @@ impl Lowerer<'_> {
             _ => (l * per_left).max(1.0),
         };
         let each = each + path.rows * residual.as_ref().map_or(0.0, runs);
-        let cost = left.plan.cost + cost::ROUND * (1.0 + l / 1000.0) + l * each + rows * cost::ROW;
+        // The trip is as certain as that of a scan, so the margin for lookups does not apply to it.
+        let round = cost::ROUND + super::regions::trip_cost(&path) / RISK;
+        let cost = left.plan.cost + round * (1.0 + l / 1000.0) + l * each + rows * cost::ROW;
         let order = order::after_join(kind, &left.order);
         let node = Node::LookupJoin { left: Box::new(left.plan.clone()), kind, lookup: Box::new(scan), residual };
         Ok(Some(Phys { plan: self.plan(node, &layout, rows, cost), layout, order }))

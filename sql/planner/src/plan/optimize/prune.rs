@@ -45,6 +45,8 @@ pub(super) struct Partitions {
     pub answered: Vec<usize>,
     /// The partitions are regions, and the first is that of this gateway.
     pub home_first: bool,
+    /// Conditions fix the table's region key, so the other regions are read only if the parent is not at home.
+    pub follows_parent: bool,
 }
 
 impl Partitions {
@@ -112,7 +114,16 @@ pub(super) fn partitions(request: &Request<'_>, table: &TableDescriptor, sargs: 
         // NULL equals nothing.
         numbers.push(constant(Datum::Null));
     }
-    Partitions { numbers, leaves, total, ordered_by, locale, answered, home_first }
+    Partitions {
+        numbers,
+        leaves,
+        total,
+        ordered_by,
+        locale,
+        answered,
+        home_first,
+        follows_parent: regions::fixes_region_key(request, sargs),
+    }
 }
 
 /// Whether this node orders the bounds over a column as the nodes did that routed the rows.

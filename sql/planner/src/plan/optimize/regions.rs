@@ -52,6 +52,18 @@ pub(super) fn home_first(path: &Path, ranges: &mut [IndexRange]) {
     }
 }
 
+/// Whether `sargs` give each column of the table's region key a value or a list.
+pub(super) fn fixes_region_key(request: &Request<'_>, sargs: &[Sarg]) -> bool {
+    let is_fixed = |column: &u32| sargs.iter().any(|sarg| sarg.column == *column && matches!(sarg.test, Test::Equal(_) | Test::In(_)));
+    request.table.table.region_key().is_some_and(|(_, key)| key.columns.iter().all(is_fixed))
+}
+
+/// What a path pays for reading other regions. The planner assumes that a row that is looked up by its key or its parent is at home.
+pub(super) fn trip_cost(path: &Path) -> f64 {
+    let stays_at_home = path.unique || path.partitions.follows_parent && path.search.is_none();
+    if path.partitions.home_first && path.partitions.numbers.len() > 1 && !stays_at_home { super::cost::TRIP } else { 0.0 }
+}
+
 /// Where is looked, for EXPLAIN.
 pub(super) fn shown(relation: &RelationDescriptor, by_row: &ByRow, partitions: &Partitions) -> Option<Arc<str>> {
     let all = by_row.regions(relation.table()?);

@@ -279,7 +279,8 @@ impl DdlRun<'_> {
             AlterAction::ResetParameters(names) => {
                 let mut relation = self.current(id)?;
                 let ends_ttl = names.iter().any(|name| name == row_ttl::ENABLED);
-                relation.options.retain(|(name, _)| !(names.contains(name) || ends_ttl && row_ttl::is_parameter(name)));
+                let is_named = |name: &String| names.contains(name) && !crate::catalog::locality::parameters::is_internal(name);
+                relation.options.retain(|(name, _)| !(is_named(name) || ends_ttl && row_ttl::is_parameter(name)));
                 Box::pin(self.store_parameters(relation)).await
             }
             AlterAction::SetLogged(logged) => {

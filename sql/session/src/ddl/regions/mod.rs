@@ -3,13 +3,16 @@
 //! ```text
 //!   database   ALTER DATABASE … REGION, SURVIVE, PLACEMENT
 //!   table      LOCALITY
+//!   region_key the parameters of REGIONAL BY ROW tables
 //!   zone       CONFIGURE ZONE
 //! ```
 
 mod database;
+mod region_key;
 mod table;
 mod zone;
 
+pub(crate) use region_key::{Altered, has_row_placement};
 pub(super) use table::beside_regions;
 pub(crate) use zone::with_variables;
 

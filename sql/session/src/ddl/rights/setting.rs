@@ -20,6 +20,12 @@ impl DdlRun<'_> {
         if let Some(name) = name.filter(|name| !superuser && settings::is_limit(name)) {
             return Err(refused(format!("permission denied to set parameter \"{name}\"")));
         }
+        if let Some(name) = name.filter(|name| name.eq_ignore_ascii_case("max_catalog_staleness") && !matches!(of, SettingOf::System)) {
+            return Err(SqlError::new(
+                SqlState::CANT_CHANGE_RUNTIME_PARAM,
+                format!("parameter \"{name}\" can only be set with ALTER SYSTEM"),
+            ));
+        }
         let change = |all: &mut Vec<StoredSetting>, database: Option<Oid>| match name {
             Some(name) => settings::change(all, database, name, value.clone()),
             None => all.retain(|setting| setting.database != database || (!superuser && settings::is_limit(&setting.name))),

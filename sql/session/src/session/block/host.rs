@@ -664,7 +664,7 @@ impl Host for BlockHost<'_> {
             level: Some(txn.level),
             read_only: Some(txn.read_only),
             deferrable: Some(txn.deferrable),
-            as_of: None,
+            ..BeginOptions::default()
         });
         (self.again, self.session.env.routines.retries_outside) = (false, false);
         if commit {

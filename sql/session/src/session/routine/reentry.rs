@@ -125,6 +125,14 @@ impl ExecutorFunctions for Caller<'_> {
         self.session.env.functions.catalog_to_scan(current)
     }
 
+    fn object_locks(&mut self) -> Option<&mut meridian_txn::api::ObjectLocks> {
+        self.session.env.functions.object_locks()
+    }
+
+    fn validated_since(&self) -> Option<meridian_clock::Timestamp> {
+        self.session.env.functions.validated_since()
+    }
+
     fn try_lock_sequence(&mut self, sequence: Oid) -> bool {
         self.session.env.functions.try_lock_sequence(sequence)
     }

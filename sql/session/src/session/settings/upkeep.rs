@@ -8,7 +8,13 @@ use crate::rights::settings::is_limit;
 use crate::statistics::DEFAULT_TARGET;
 
 /// The settings, by name.
-const OF_SERVER: [&str; 4] = ["autovacuum", "autovacuum_analyze_scale_factor", "autovacuum_analyze_threshold", "autovacuum_naptime"];
+const OF_SERVER: [&str; 5] = [
+    crate::session::cut_off::SETTING,
+    "autovacuum",
+    "autovacuum_analyze_scale_factor",
+    "autovacuum_analyze_threshold",
+    "autovacuum_naptime",
+];
 
 /// `55P02` for a setting that is not a session's.
 pub fn refuse_of_server(name: &str) -> Result<()> {

@@ -40,7 +40,13 @@ impl Worker {
         publisher.query("BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ").await?;
         let created = publisher.query(&format!("CREATE_REPLICATION_SLOT {slot} TEMPORARY LOGICAL pgoutput USE_SNAPSHOT")).await?.concat();
         let snapshot: Lsn = created.get(1).cloned().flatten().unwrap_or_default().parse()?;
-        for remote in remote_tables(publisher, &self.subscription).await? {
+        let mut published = remote_tables(publisher, &self.subscription).await?;
+        // A row that takes its region from a parent needs that parent first.
+        published.sort_by_cached_key(|remote| {
+            let local = local_table(&catalog, self.of, &remote.schema, &remote.name).ok().map(|table| table.id);
+            std::iter::successors(local, |table| Some(catalog.relations.get(table)?.region_key()?.1.referenced_table)).count()
+        });
+        for remote in published {
             let found = local_table(&catalog, self.of, &remote.schema, &remote.name).ok();
             let Some(local) = found.filter(|local| tables.get(&local.id) == Some(&None)) else { continue };
             tables.insert(local.id, Some(snapshot.0));
