@@ -48,6 +48,7 @@ async fn run_command(invocation: Invocation) -> Result<bool> {
         Task::Import(options) => crate::import::run(&options).await,
         Task::Migrate(options) => crate::migrate::run(&options).await,
         Task::Changes(options) => crate::changes::run(options).await.map(|()| true),
+        Task::Regions(command) => command.run().await.map(|()| true),
         Task::Backup(command) => crate::backup::cli::backup(command).await.map(|()| true),
         Task::Restore(options) => crate::backup::cli::restore(options).await.map(|()| true),
         Task::Check(options) => crate::check::run(&options).await,

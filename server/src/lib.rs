@@ -25,6 +25,7 @@
 //!   cluster    a multi-region cluster of processes on this machine
 //!   shell      `meridian sql`
 //!   check      `meridian check`: indexes and constraints against their tables
+//!   regions    `meridian regions plan`: localities from foreign keys
 //!   backup     `meridian backup` and `meridian restore`, and what the node does for them
 //!   import     `meridian import`: files of all kinds into tables
 //!   reference  pages made from the flags and settings
@@ -59,6 +60,7 @@ pub mod node_command;
 pub mod otlp;
 mod permissions;
 pub mod reference;
+mod regions;
 pub mod serve;
 pub mod sessions;
 pub mod shell;

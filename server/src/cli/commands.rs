@@ -19,6 +19,7 @@ use crate::import::ImportOptions;
 use crate::migrate::MigrateOptions;
 use crate::node_command::NodeTask;
 use crate::reference::ReferenceCommand;
+use crate::regions::RegionsCommand;
 use crate::serve::options::{NodeOptions, PeerOptions};
 use crate::shell::SqlOptions;
 use crate::store_command::StoreOptions;
@@ -73,6 +74,9 @@ pub(crate) enum Task {
     /// Streams committed changes as JSON lines, in commit order, to standard output or a webhook.
     #[command(after_help = examples::CHANGES)]
     Changes(ChangesOptions),
+    /// Places the tables of an application in the regions of its database.
+    #[command(subcommand, after_help = examples::REGIONS)]
+    Regions(RegionsCommand),
 
     // Protecting and repairing data.
     /// Creates, lists and verifies backups, and manages the continuous archive.

@@ -59,6 +59,13 @@ Examples:
   # Finish, after the application has stopped writing
   meridian migrate --from postgresql://postgres@old/shop --cut-over";
 
+pub(super) const REGIONS: &str = "\
+Examples:
+  # Show how the tables would be placed
+  meridian regions plan --url postgresql://root@localhost:26257/shop --root tenant
+  # Place them
+  meridian regions plan --url postgresql://root@localhost:26257/shop --root tenant --apply";
+
 pub(super) const CHANGES: &str = "\
 Examples:
   # Print the changes to one table from now on
