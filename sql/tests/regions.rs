@@ -136,6 +136,21 @@ fn zones() {
     play("zones.txt");
 }
 
+#[test]
+fn rows_follow_their_parent() {
+    play("region_keys.txt");
+}
+
+#[test]
+fn regional_sequences() {
+    play("sequences.txt");
+}
+
+#[test]
+fn one_round_for_each_statement() {
+    play("rounds.txt");
+}
+
 const LEVELS: [&str; 3] = ["serializable", "repeatable read", "read committed"];
 
 /// Gateways in three regions of one database, the first three of them with replicas, and a client of each of those.
@@ -165,7 +180,8 @@ const BEFORE_EXAMPLES: &str = "create role reports; create role dashboard; creat
     create table purchase_2020 partition of purchase_log for values from ('2020-01-01') to ('2021-01-01')";
 
 /// Rows of the page's table of trips, by how they begin, and what such a statement is.
-const FROM_EUROPE: [(&str, &str); 5] = [
+const FROM_EUROPE: [(&str, &str); 6] = [
+    ("`SELECT … FROM purchase WHERE customer = …`", "select * from purchase where customer = '00000000-0000-0000-0000-000000000002'"),
     ("`SELECT … FROM customer WHERE id = …`, a European", "select email from customer where id = '00000000-0000-0000-0000-000000000002'"),
     ("the same, an American or no row", "select email from customer where id = '00000000-0000-0000-0000-000000000001'"),
     ("`INSERT INTO purchase …`", "insert into purchase (customer, sku) values ('00000000-0000-0000-0000-000000000002', 'tea')"),
@@ -192,10 +208,20 @@ fn the_page_on_regions_is_right() {
         us.all("insert into product values ('tea', 'Tea', 3); insert into customer values ('00000000-0000-0000-0000-000000000001', 'ann@example.com')").await;
         eu.all("insert into customer values ('00000000-0000-0000-0000-000000000002', 'bea@example.com')").await;
         place(&gateways).await;
-        for (row, statement) in FROM_EUROPE {
+        for (level, (row, statement)) in
+            ["serializable", "read committed"].into_iter().flat_map(|level| FROM_EUROPE.map(|row| (level, row)))
+        {
+            eu.all(&format!("set default_transaction_isolation = '{level}'")).await;
             let line = page.lines().find_map(|line| line.strip_prefix("| ")?.strip_prefix(row)?.split(" | ").nth(1));
             let told: String = line.unwrap_or_else(|| panic!("no row of {row}")).chars().take_while(char::is_ascii_digit).collect();
-            assert_eq!(trips(&gateways, 1, &mut eu, statement).await.trim(), told, "{row}");
+            assert_eq!(trips(&gateways, 1, &mut eu, statement).await.trim(), told, "{level}: {row}");
+            let plan = answer(&mut eu, &format!("explain {statement}")).await;
+            let expected = if row.contains("American") {
+                "0: more if a row of customer is not in eu-west".into()
+            } else {
+                format!("Region Trips: {told}")
+            };
+            assert!(plan.contains(&expected), "{row}: {plan}");
         }
     });
 }
@@ -355,5 +381,42 @@ fn global_tables_have_voters_in_all_regions() {
         gateways.start_upkeep(1);
         tokio::time::sleep(Duration::from_secs(2)).await;
         assert!(wishes(&gateways).await == stored);
+    });
+}
+
+/// The name of an index on a new table is not locked.
+#[test]
+fn the_commit_finds_that_the_name_of_its_index_is_taken() {
+    simulated(async {
+        let (_gateways, [mut a, mut b, _]) = three(15, 3).await;
+        a.all("begin isolation level read committed; create table fresh (n int); create index taken on fresh (n)").await;
+        b.all("create table taken ()").await;
+        a.all("insert into fresh values (1)").await;
+        assert_eq!(a.run("commit").await.unwrap_err().code.as_str(), "40001");
+        assert_eq!(a.run("select relkind from pg_class where relname in ('taken', 'fresh')").await.unwrap(), [["r"]]);
+    });
+}
+
+/// The statement's snapshot has the parent at home, which lets it skip the other regions.
+#[test]
+fn a_writer_finds_the_row_whose_parent_has_moved_while_it_waited() {
+    simulated(async {
+        let (_gateways, [mut a, mut b, _]) = three(16, 3).await;
+        a.all("create table p (id int primary key) locality regional by row; insert into p values (1)").await;
+        a.all("create table c (id int primary key, p int references p, n int, unique (p, n)) with (region_from = c_p_fkey) locality regional by row").await;
+        a.all("insert into c values (1, 1, 1); set default_transaction_isolation = 'read committed'").await;
+        for statement in [
+            "update c set n = 1 where p = 1 and id = 1 returning id",
+            "update c set n = 1 where p = 1 and id in (1, 2) returning id",
+            "update c set n = 1 where p = 1 and n = 1 returning id",
+            "update c set n = 1 where p = 1 returning id",
+            "update c set n = 1 from p where p.id = 1 and c.p = p.id and c.id = 1 returning c.id",
+            "select c.id from p join c on c.p = p.id where p.id = 1 for update of c",
+        ] {
+            b.all("update p set crdb_region = 'us-east'").await;
+            b.all("begin; update p set crdb_region = 'ap-south'").await;
+            let (rows, ()) = tokio::join!(a.run(statement), b.all("select pg_sleep(1); commit"));
+            assert_eq!(rows.unwrap(), [["1"]], "{statement}");
+        }
     });
 }

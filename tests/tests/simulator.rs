@@ -187,3 +187,47 @@ mod controls_of_large_clusters {
         assert_needs(Mechanism::EvictedReads, 1, Overrides { evict: true, faults: Some(Vec::new()), ..Overrides::default() }, "");
     }
 }
+
+#[cfg(all(debug_assertions, feature = "sql"))]
+mod controls_of_regions {
+    use meridian_clock::controls::Mechanism;
+    use meridian_tests::sim::{Fault, Level};
+
+    use super::*;
+
+    fn scenario(name: &str, level: Level) -> Overrides {
+        Overrides { sql: true, scenarios: Some(vec![name.into()]), level: Some(level), faults: Some(Vec::new()), ..Overrides::default() }
+    }
+
+    #[test]
+    fn rows_follow_parent() {
+        assert_needs(Mechanism::RowsFollowParent, 2, scenario("regional_tenants", Level::ReadCommitted), "audit for orphans");
+    }
+
+    #[test]
+    fn global_parent_locks() {
+        assert_needs(Mechanism::GlobalParentLocks, 9, scenario("regional_tenants", Level::ReadCommitted), "audit for orphans");
+    }
+
+    #[test]
+    fn key_claims() {
+        assert_needs(Mechanism::KeyClaims, 1, scenario("regional_keys", Level::ReadCommitted), "audit of a constraint");
+    }
+
+    #[test]
+    fn row_handover() {
+        assert_needs(Mechanism::RowHandover, 1, scenario("regional_payments", Level::ReadCommitted), "audit of");
+    }
+
+    #[test]
+    fn delegated_validation() {
+        assert_needs(Mechanism::DelegatedValidation, 1, scenario("regional_payments", Level::Serializable), "audit of the slots");
+    }
+
+    #[test]
+    fn all_hold_while_regions_are_lost() {
+        let faults = Some(vec![Fault::Partition, Fault::CrashCommitting, Fault::LeaseMove]);
+        let plan = |name| Plan::with(2, Overrides { level: None, faults: faults.clone(), ..scenario(name, Level::Serializable) });
+        all_right(["regional_tenants", "regional_keys", "regional_payments"].map(plan).into());
+    }
+}

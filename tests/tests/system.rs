@@ -45,6 +45,7 @@ mod package;
 mod psql;
 mod random;
 mod reference;
+mod regions;
 mod rights;
 mod row_locks;
 mod security;

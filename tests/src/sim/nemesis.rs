@@ -111,8 +111,15 @@ async fn strike(cluster: Arc<Cluster>, fault: Fault, mut rng: Rng) {
             network.resume(node);
         }
         (Fault::Partition, _) => {
-            let all = shuffled(&cluster, rng);
-            let (left, right) = all.split_at(rng.random_range(1..nodes).min(all.len()));
+            let mut all = shuffled(&cluster, rng);
+            let mut cut = rng.random_range(1..nodes).min(all.len());
+            if cluster.plan.overrides.needs_regions() {
+                let of_region = (victim % cluster.plan.regions..nodes).step_by(cluster.plan.regions);
+                let lost: Vec<NodeId> = of_region.filter_map(|index| cluster.node(index)).collect();
+                all.sort_by_key(|node| !lost.contains(node));
+                cut = lost.len();
+            }
+            let (left, right) = all.split_at(cut);
             network.partition_groups(left, right);
             sleep(long).await;
             for (a, b) in left.iter().flat_map(|a| right.iter().map(move |b| (*a, *b))) {

@@ -400,6 +400,13 @@ impl fmt::Display for Overrides {
     }
 }
 
+impl Overrides {
+    /// Whether a named scenario is about regions. Its database always has three, and a partition cuts one of them off.
+    pub(super) fn needs_regions(&self) -> bool {
+        self.scenarios.iter().flatten().any(|name| name.starts_with("regional_"))
+    }
+}
+
 impl Plan {
     /// The plan of `seed`.
     pub fn of(seed: u64) -> Plan {
@@ -426,7 +433,7 @@ impl Plan {
         let mut rng = Entropy::seeded(seed).fork("plan").rng();
         let drawn = if rng.random_bool(0.7) { 3 } else { 5 };
         let nodes = overrides.nodes.unwrap_or(drawn);
-        let regions = if rng.random_bool(0.5) { 1 } else { 3 };
+        let regions = if rng.random_bool(0.5) && !overrides.needs_regions() { 1 } else { 3 };
         let replication_factor = if nodes >= 5 && rng.random_bool(0.3) { 5 } else { 3 };
         let drawn = clock_errors(&mut rng, nodes);
         let clock_errors = overrides.clock_error.map_or(drawn, |error| vec![Duration::from_millis(error); nodes]);

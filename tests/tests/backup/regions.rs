@@ -12,6 +12,8 @@ fn two_regions(scratch: &Scratch) -> Result<Vec<Server>> {
         "CREATE TABLE customer (id int PRIMARY KEY, note text UNIQUE) LOCALITY REGIONAL BY ROW",
         "ALTER TABLE customer ADD COLUMN later int DEFAULT 1",
         "CREATE TABLE visit (home crdb_internal_region NOT NULL, customer int REFERENCES customer) LOCALITY REGIONAL BY ROW AS home",
+        "CREATE TABLE sale (id serial PRIMARY KEY, customer int REFERENCES customer) LOCALITY REGIONAL BY ROW",
+        "ALTER TABLE sale SET (region_from = sale_customer_fkey, regional_sequences = on)",
         "CREATE TABLE product (id int PRIMARY KEY) LOCALITY REGIONAL BY ROW",
         "ALTER TABLE product SET LOCALITY GLOBAL",
         "CREATE TABLE ledger (id int) WITH (fillfactor = 90) LOCALITY REGIONAL BY TABLE IN us",
@@ -20,14 +22,21 @@ fn two_regions(scratch: &Scratch) -> Result<Vec<Server>> {
     for (id, (region, marker)) in MARKERS.into_iter().enumerate() {
         sql(&nodes[0], "shop", &[&format!("INSERT INTO customer (id, note, crdb_region) VALUES ({id}, '{marker}', '{region}')")])?;
     }
-    sql(&nodes[0], "shop", &["INSERT INTO visit VALUES ('us', 0)"])?;
+    sql(&nodes[0], "shop", &["INSERT INTO visit VALUES ('us', 0)", "INSERT INTO sale (customer) VALUES (0), (1)"])?;
     Ok(nodes)
 }
 
 fn describe(server: &Server, database: &str) -> Result<String> {
-    let definitions = ["customer", "visit", "product", "ledger"].map(|table| format!("SHOW CREATE TABLE {table}"));
+    let definitions = ["customer", "visit", "product", "ledger", "sale"].map(|table| format!("SHOW CREATE TABLE {table}"));
     let rows = ["SELECT *, crdb_region FROM customer ORDER BY id", "SELECT * FROM visit", "SELECT count(crdb_region) FROM product"];
     sql(server, database, &definitions.iter().map(String::as_str).chain(rows).collect::<Vec<&str>>())
+}
+
+/// The keys of the sales are still taken, their sequence goes on, and a new sale follows its customer.
+fn ensure_sales_go_on(server: &Server, database: &str) -> Result<()> {
+    ensure_fails(sql(server, database, &["INSERT INTO sale SELECT id, 0 FROM sale WHERE customer = 1"]), "duplicate key")?;
+    ensure!(sql(server, database, &["INSERT INTO sale (customer) VALUES (1) RETURNING crdb_region"])? == "us");
+    Ok(())
 }
 
 #[test]
@@ -40,6 +49,8 @@ fn each_row_keeps_its_region_in_dumps_and_backups() -> Result<()> {
     sql(node, "again", &[&format!("\\i {}", script.display())])?;
     let (again, expected) = (describe(node, "again")?, describe(node, "shop")?);
     ensure!(again == expected, "{again}\ninstead of\n{expected}");
+    ensure!(!dump(node, "shop", None)?.concat().contains("region_from"));
+    ensure_sales_go_on(node, "again")?;
 
     sql(node, "defaultdb", &["DROP DATABASE again", "ALTER DATABASE shop PLACEMENT RESTRICTED"])?;
     let create = ["backup", "create", "--to", "main"];
@@ -56,6 +67,7 @@ fn each_row_keeps_its_region_in_dumps_and_backups() -> Result<()> {
     }
     meridian(node, &["restore", "--from", "main", "--database", "shop", "--as", "copy"])?;
     ensure!(describe(node, "copy")? == describe(node, "shop")?);
+    ensure_sales_go_on(node, "copy")?;
     std::fs::remove_dir_all(scratch.path().join("us"))?;
     ensure_fails(meridian(node, &["backup", "verify", "--from", "main"]), "/us/")
 }

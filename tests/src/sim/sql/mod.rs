@@ -74,7 +74,10 @@ struct Workload {
 
 impl Workload {
     fn of(plan: &Plan, rng: &mut Rng) -> Result<Workload, String> {
-        let setting = Setting { regions: plan.regions > 1 && rng.random_bool(0.5), sessions: SESSIONS_MIN + plan.clients };
+        let setting = Setting {
+            regions: plan.overrides.needs_regions() || plan.regions > 1 && rng.random_bool(0.5),
+            sessions: SESSIONS_MIN + plan.clients,
+        };
         let mixes: [&[Level]; 5] = [&[Level::ReadCommitted], &[Level::RepeatableRead], &[Level::Serializable], &Level::ALL, &Level::ALL];
         let mix = mixes[rng.random_range(0..mixes.len())];
         let levels = plan.overrides.level.map_or_else(|| mix.to_vec(), |level| vec![level]);

@@ -257,11 +257,14 @@ impl Txn {
                 }
                 continue;
             }
+            let is_far = groups.iter().any(|(route, _)| router.distance(route).regions > 0);
+            if is_far && !progress.has_intents() && self.writes_watched() {
+                at = at.max(self.aim_of_schema_change(delegate.is_some(), at));
+            }
             if !progress.is_staged() {
                 at = at.max(self.first_aim(delegate.is_some()));
             }
             self.check_session_locks(at)?;
-            let is_far = groups.iter().any(|(route, _)| router.distance(route).regions > 0);
             let delegation = Box::pin(self.validate_before_intents(delegate.filter(|_| may_delegate), at)).await?;
             match Box::pin(self.write_intents(groups, commit, at, progress, delegation)).await? {
                 Round::Committed(at) => return Ok(at),
@@ -292,6 +295,13 @@ impl Txn {
     /// and is past when the answer is back.
     fn after_arrival(&self, round_trip: Duration) -> Timestamp {
         self.gateway.clock.now().latest.plus((round_trip * 3 / 4).min(FAR_AIM_MAX))
+    }
+
+    /// Every node keeps reading the catalog and the placement rows, so a commit that reaches them late would always be pushed.
+    fn aim_of_schema_change(&self, is_delegated: bool, at: Timestamp) -> Timestamp {
+        let delay = self.far_delay.unwrap_or_default().min(FAR_AIM_MAX);
+        let validates_first = !is_delegated && self.reads_at(at).points.iter().any(|read| self.is_far(&read.key));
+        self.after_arrival(delay).plus(if validates_first { delay } else { Duration::ZERO })
     }
 
     /// Where the first round of intents aims. A commit below the hint would be pushed. So would one in another region, if other transactions

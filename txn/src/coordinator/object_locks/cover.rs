@@ -110,7 +110,9 @@ impl Txn {
             let watched = self.gateway.object_locks.watched.get().cloned().unwrap_or_default();
             self.take_cover(LockCover::before_leases(&watched))?;
         } else if !controls::off(Control::CatalogAnnouncement) {
+            let begun = tokio::time::Instant::now();
             announcement.acquire(&[ObjectLock::announcement()], LockWait::Block(None), Queueing::Fair).await?;
+            self.far_delay = Some(begun.elapsed());
             self.take_cover(announcement.cover()?)?;
             announcement.in_doubt = true;
         }

@@ -111,7 +111,7 @@ async fn skip_unreferred(
     }
     if asked.len() > 1 {
         cx.txn.begin_statement();
-        for ((done, _), is_absent) in asked.iter().zip(children::are_absent(&asked, cx).await?) {
+        for ((done, _), is_absent) in asked.iter().zip(super::combined_children::are_absent(&asked, true, cx).await?) {
             keys.retain(|key| !is_absent || (key.child.id, key.index) != (done.child.id, done.index));
         }
     }
@@ -142,6 +142,7 @@ async fn run_pass(changes: &[ParentChange], pass: Pass, cx: &mut ExecContext<'_>
             let outer = cx.state.routine_role.replace(key.child.owner);
             let outcome = run_key(&parent, &key, &due, cx).await;
             cx.state.routine_role = outer;
+            cx.state.checks.locked_children.remove(&key.descriptor()?.oid);
             outcome?;
             if pass == Pass::All && !(is_check(on_delete) && is_check(on_update)) {
                 // The next check must see what this action has done.

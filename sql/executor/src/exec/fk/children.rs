@@ -17,9 +17,9 @@ use crate::catalog::partition::lineage;
 use crate::error::{Result, SqlError};
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::large_values::Unused;
-use crate::exec::scan::ScanOperator;
 use crate::exec::scan::layout::{IndexLayout, KeyPart};
-use crate::exec::scan::ranges::stretches;
+use crate::exec::scan::ranges::{Stretch, stretches};
+use crate::exec::scan::{Access, ScanOperator};
 use crate::exec::{Operator, value};
 use crate::plan::expr::Expr;
 use crate::plan::node::{Derived, IndexRange, Node, OutputColumn, Plan, RowLock, Scan, within_partitions};
@@ -40,7 +40,7 @@ fn insist(key: &ForeignKey, cx: &mut ExecContext<'_>) -> Result<()> {
     needs_validation(key, cx).map(|needs| cx.txn.insist(needs))
 }
 
-fn needs_validation(key: &ForeignKey, cx: &ExecContext<'_>) -> Result<bool> {
+pub(super) fn needs_validation(key: &ForeignKey, cx: &ExecContext<'_>) -> Result<bool> {
     let parent = cx.relation(key.descriptor()?.referenced_table)?;
     // A snapshot that stays may be older than the child.
     let stays = cx.pace.isolation == Isolation::RepeatableRead;
@@ -79,7 +79,7 @@ async fn keys_referred_to(key: &ForeignKey, keys: &[Vec<Datum>], cx: &mut ExecCo
     Ok(found)
 }
 
-fn scan_of(span: Span, limit_rows: u64) -> KvScan {
+pub(super) fn scan_of(span: Span, limit_rows: u64) -> KvScan {
     let (direction, columns) = (Direction::Forward, Columns::Existence);
     KvScan { span, direction, columns, limit_rows, limit_bytes: 0, program: None, lock: None }
 }
@@ -173,6 +173,12 @@ pub async fn rows_by(
     }
     let regions = region_key::regions_of_deleted(key, keys, cx)?;
     let mut scan = ChildScan::new(key, columns, keys, lock, regions.as_deref(), cx)?;
+    let locked = cx.state.checks.locked_children.remove(&key.descriptor()?.oid);
+    let locked = locked.filter(|rows| rows.iter().all(|(row, _)| cx.txn.own_write(row).is_none() && !cx.txn.may_have_spilled(row)));
+    if let (Some(rows), Node::Scan(of)) = (locked, &mut scan.plan.node) {
+        (of.index, of.fetch_primary) = (table_of(&key.child)?.primary.id, false);
+        scan.operator = Box::pin(ScanOperator::of_rows(of, rows, cx)).await?;
+    }
     let (mut found, mut memory) = (Vec::new(), cx.memory.reservation());
     while let Some(rows) = scan.next(cx).await? {
         rows.iter().try_for_each(|(_, row)| memory.require(value::row_size(row), "A foreign key action"))?;
@@ -230,27 +236,26 @@ impl<'a> ChildScan<'a> {
     }
 }
 
-/// For each foreign key with its keys, whether it certainly has no such children. All indexes are asked in one round.
-pub(super) async fn are_absent(asked: &[(ForeignKey, Vec<Vec<Datum>>)], cx: &mut ExecContext<'_>) -> Result<Vec<bool>> {
-    let (mut absent, mut owners, mut scans) = (vec![false; asked.len()], Vec::new(), Vec::new());
-    for (at, (key, keys)) in asked.iter().enumerate().filter(|(_, (key, keys))| !key.has_period() && keys.len() <= DIRECT_ACTION_KEYS.get())
-    {
-        let (table, columns, equality) = (table_of(&key.child)?, &key.descriptor()?.columns, Equality::of(key, cx)?);
-        let Some((index, _)) = best_index(key, table, columns, &equality).filter(|_| key.child.partitioned.is_none()) else { continue };
-        let regions = region_key::regions_of_deleted(key, keys, cx)?;
-        let plan = scan_plan(key, (columns, &equality), &equality.all_folded(columns, keys)?, None, regions.as_deref())?;
-        let (Node::Scan(scan), layout, mut spans) = (&plan.node, IndexLayout::new(table, index)?, Vec::new()) else { continue };
-        scan.ranges.iter().try_for_each(|range| stretches(&layout, range, &[], &mut cx.eval(), &mut spans))?;
-        scans.extend(spans.into_iter().map(|stretch| scan_of(stretch.into_span(), 1)));
-        owners.resize(scans.len(), at);
-        absent[at] = true;
+/// The index that leads to the children with a few `keys`, and its spans. `None`: there is no such index.
+pub(super) fn index_spans(key: &ForeignKey, keys: &[Vec<Datum>], cx: &mut ExecContext<'_>) -> Result<Option<ChildSpans>> {
+    if key.has_period() || keys.len() > DIRECT_ACTION_KEYS.get() || key.child.partitioned.is_some() {
+        return Ok(None);
     }
-    let insists = asked.iter().try_fold(false, |any, (key, _)| needs_validation(key, cx).map(|needs| any || needs))?;
-    cx.txn.insist(insists);
-    let pages = cx.scan_firsts(scans).await?;
-    cx.txn.insist(false);
-    owners.into_iter().zip(pages).for_each(|(at, page)| absent[at] &= page.rows.is_empty());
-    Ok(absent)
+    let (table, columns, equality) = (table_of(&key.child)?, &key.descriptor()?.columns, Equality::of(key, cx)?);
+    let Some((_, leading)) = best_index(key, table, columns, &equality) else { return Ok(None) };
+    let regions = region_key::regions_of_deleted(key, keys, cx)?;
+    let plan = scan_plan(key, (columns, &equality), &equality.all_folded(columns, keys)?, None, regions.as_deref())?;
+    let Node::Scan(scan) = &plan.node else { return Ok(None) };
+    let (access, mut found) = (Access::new(scan)?, Vec::new());
+    scan.ranges.iter().try_for_each(|range| stretches(&access.layout, range, &[], &mut cx.eval(), &mut found))?;
+    Ok(Some(ChildSpans { access, spans: found.into_iter().map(Stretch::into_span).collect(), is_exact: leading == columns.len() }))
+}
+
+pub(super) struct ChildSpans {
+    pub access: Access,
+    pub spans: Vec<Span>,
+    /// The spans have no other rows.
+    pub is_exact: bool,
 }
 
 /// The index with the most leading columns among `columns`.

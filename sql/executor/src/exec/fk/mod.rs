@@ -17,6 +17,7 @@
 
 mod actions;
 mod children;
+mod combined_children;
 pub(crate) mod equality;
 pub mod exclude;
 pub(in crate::exec) mod global_parents;
@@ -153,6 +154,8 @@ pub struct StatementChecks {
     /// One of `changes` has a new key.
     has_new_keys: bool,
     known: regional::Known,
+    /// By foreign key: all the rows that its next action changes, if they are locked already.
+    locked_children: FxHashMap<Oid, Vec<(meridian_storage::Key, meridian_txn::api::Got)>>,
     locked_parents: Option<Box<region_key::LockedParents>>,
     /// Rounds of actions that have changed keys.
     rounds: usize,
@@ -638,7 +641,7 @@ async fn make_all_checks(checks: Vec<Check>, mut parents: Parents, deferred: boo
     if orphans.len() > 1 && regional::has_regions(cx) {
         let asked =
             orphans.iter().map(|(key, values)| Ok((key.clone(), actions::to_child_types(key, values, cx)?))).collect::<Result<Vec<_>>>()?;
-        let mut absent = Box::pin(children::are_absent(&asked, cx)).await?.into_iter();
+        let mut absent = Box::pin(combined_children::are_absent(&asked, false, cx)).await?.into_iter();
         orphans.retain(|_| absent.next() != Some(true));
     }
     for (key, values) in orphans {

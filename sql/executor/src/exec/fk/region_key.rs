@@ -134,12 +134,24 @@ pub(super) fn is_with_parent(relation: &RelationDescriptor, row: &[Datum], cx: &
     Ok(candidates.iter().any(|(number, key)| number == region && cx.txn.holds_row(key)))
 }
 
-/// Whether every row with the same key in `index` must be in the region of `row`, because it has the same parent.
-pub(super) fn confines(relation: &RelationDescriptor, index: &IndexDescriptor, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<bool> {
+/// Whether every row with the same key in `index` must be in the region of `row`, because it has the same parent. `old`: the row's locked version.
+pub(super) fn confines(
+    relation: &RelationDescriptor,
+    index: &IndexDescriptor,
+    (old, row): (Option<&[Datum]>, &[Datum]),
+    cx: &mut ExecContext<'_>,
+) -> Result<bool> {
     let Some((_, key)) = relation.region_key().filter(|_| !index.has_folded_key() && !cx.deferred.separation.is_possible) else {
         return Ok(false);
     };
-    Ok(key.columns.iter().all(|id| index.keys.iter().any(|part| part.column == *id)) && is_with_parent(relation, row, cx)?)
+    if !key.columns.iter().all(|id| index.keys.iter().any(|part| part.column == *id)) {
+        return Ok(false);
+    }
+    let table = table_of(relation)?;
+    let parent = values_of(table, &key.columns, row);
+    // The parent cannot move without this row.
+    let stays = old.is_some_and(|old| old.first() == row.first() && value::equal_rows(&values_of(table, &key.columns, old), &parent));
+    Ok(stays && !parent.iter().any(Datum::is_null) && is_reliable(cx) || is_with_parent(relation, row, cx)?)
 }
 
 /// Whether RF1 holds in what the statement reads.

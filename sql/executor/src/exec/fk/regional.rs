@@ -96,7 +96,7 @@ pub(super) fn note(
         // If a row only moves to another region, its key stays unique.
         let stays = had && old.is_some_and(|old| value::equal_rows(&values_of(table, &columns, old)[1..], &values[1..]));
         let fresh = old.is_none() && columns.iter().any(|id| cx.state.checks.known.fresh.contains(&(relation.id, *id)));
-        if !null && !stays && !fresh && !region_key::confines(relation, index, new, cx)? {
+        if !null && !stays && !fresh && !region_key::confines(relation, index, (old, new), cx)? {
             let key = UniqueKey { relation: relation.clone(), index: index.id };
             cx.state.checks.checks.push(Check::Elsewhere { key, values });
         }
@@ -287,7 +287,8 @@ pub async fn propose_where_found(
         let (spread, columns) = (Spread::new(relation, index)?, index.keys.iter().map(|key| key.column).collect::<Vec<u32>>());
         for (at, row) in rows.iter().enumerate() {
             let values = values_of(table, &columns, row);
-            if values.iter().any(Datum::is_null) || !has(index, checks, row, cx)? || region_key::confines(relation, index, row, cx)? {
+            if values.iter().any(Datum::is_null) || !has(index, checks, row, cx)? || region_key::confines(relation, index, (None, row), cx)?
+            {
                 continue;
             }
             match is_arbiter(index) {

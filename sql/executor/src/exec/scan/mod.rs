@@ -15,6 +15,7 @@
 
 pub mod bound;
 mod buckets;
+pub(super) mod far_locks;
 pub mod layout;
 pub(super) mod locked;
 mod nearest;
@@ -101,6 +102,8 @@ struct Started {
     lock: Option<Locking>,
     /// The points are those of rows that an inverted index has found, and not keys that the statement names.
     searched: bool,
+    /// The snapshot of a parent decides which regions are locked, so a row that has moved since is not followed.
+    may_skip_regions: bool,
     direction: Direction,
     /// Rows still wanted.
     left: Option<u64>,
@@ -200,6 +203,16 @@ impl ScanOperator {
         }
     }
 
+    /// Yields only these rows, which the transaction has just locked and read. `scan` is of the primary index.
+    pub(super) async fn of_rows(scan: &Scan, rows: Vec<(Key, Got)>, cx: &mut ExecContext<'_>) -> Result<Self> {
+        let (operator, (keys, mut got)): (_, (Vec<Key>, Vec<Got>)) = (Self::new(scan), rows.into_iter().unzip());
+        let mut state = operator.start_reading(scan, Some(Vec::new()), 0.0, cx).await?;
+        cx.load_answers(&keys, &mut got, &state.access.reader, true).await?;
+        let entry = |(key, got)| if let Got::Value(Some(value)) = got { Some((key, value)) } else { None };
+        state.unfetched = keys.into_iter().zip(got).filter_map(entry).collect();
+        Ok(ScanOperator { state: Some(state), ..operator })
+    }
+
     async fn start(&self, scan: &Scan, estimate: f64, cx: &mut ExecContext<'_>) -> Result<Box<Started>> {
         super::monitor::count_scan(scan, 1, 0, cx);
         let Some(search) = &scan.search else { return self.start_reading(scan, None, estimate, cx).await };
@@ -229,16 +242,19 @@ impl ScanOperator {
         cx: &mut ExecContext<'_>,
     ) -> Result<Box<Started>> {
         let access = scan.derived.get(|| Access::new(scan))?;
-        let (in_points, searched) = (found.is_some(), found.is_some());
+        let mut searched = found.is_some();
         let (mut stretches, elsewhere) = match found {
             Some(points) => (points, Vec::new()),
             None if matches!(scan.extent, Extent::Under) => (skip_scan::under(&access.layout, &scan.ranges, cx).await?, Vec::new()),
             None => stretches_of(scan, &access.layout, cx).await?,
         };
+        if elsewhere.is_empty() && far_locks::saves_trips(scan, &access, &stretches, cx) {
+            (stretches, searched) = (Box::pin(far_locks::as_points(stretches, cx)).await?, true);
+        }
         if scan.reverse {
             stretches.reverse();
         }
-        let in_points = in_points
+        let in_points = searched
             || scan.lock.is_none()
                 && stretches.len() >= BATCHED_POINTS_MIN.get()
                 && stretches.iter().all(|s| matches!(s, Stretch::Point(_)));
@@ -308,6 +324,7 @@ impl ScanOperator {
             unanswered: None,
             lock,
             searched,
+            may_skip_regions: lock.is_some() && crate::plan::region_key::values(scan).is_some(),
             direction,
             left,
             page_rows,
@@ -476,6 +493,9 @@ impl Started {
             keys.drain(fit..).rev().for_each(|key| self.stretches.push_front(Stretch::Point(key)));
         }
         if locked::follows_rows(lock, cx) {
+            if self.may_skip_regions {
+                Box::pin(cx.check_not_moved(&keys)).await?;
+            }
             Box::pin(locked::check_points(&keys, &got, self.searched, cx)).await?;
         }
         cx.load_answers(&keys, &mut got, &self.access.reader, lock.is_some()).await?;
@@ -500,7 +520,8 @@ impl Started {
             None => {}
         }
         // A statement that reads a single key and nothing else may as well have begun when it got the lock.
-        let of_snapshot = self.lock.is_some() && (self.searched || cx.state.several_reads || matches!(stretch, Stretch::Span(_)));
+        let of_snapshot = self.lock.is_some()
+            && (self.searched || self.may_skip_regions || cx.state.several_reads || matches!(stretch, Stretch::Span(_)));
         let scan = self.scan_of(stretch);
         let trips = self.fills_far_pages.then(|| cx.txn.stats().trips.regions);
         let page = if of_snapshot { cx.scan_snapshot_rows(scan).await? } else { cx.scan(scan).await? };

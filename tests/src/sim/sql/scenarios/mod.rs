@@ -25,6 +25,9 @@ mod partition_references;
 mod periods;
 mod privileges;
 mod procedures;
+mod regional_keys;
+mod regional_payments;
+mod regional_tenants;
 mod row_ttl;
 mod snapshots;
 mod stable_functions;
@@ -94,7 +97,10 @@ pub const ON_REQUEST: [(&str, Constructor); 6] = [
 ];
 
 /// More scenarios that run only by name. The length of [`ON_REQUEST`] is part of its released type.
-const MORE_ON_REQUEST: [(&str, Constructor); 10] = [
+const MORE_ON_REQUEST: [(&str, Constructor); 13] = [
+    ("regional_tenants", regional_tenants::new),
+    ("regional_keys", regional_keys::new),
+    ("regional_payments", regional_payments::new),
     ("procedures", procedures::new),
     ("stable_functions", stable_functions::new),
     ("forwarded_calls", forwarded_calls::new),

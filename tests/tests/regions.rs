@@ -1,0 +1,92 @@
+//! The Django project in `tests/regions` on three regions, as `docs/sql/regions.md` describes it, and a region that is cut off.
+
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use meridian_tests::distance::{REGIONS, Regions};
+use meridian_tests::pages::root;
+use meridian_tests::process::{Scratch, binary, wait_until};
+
+const CREATE: &str = r#"CREATE DATABASE shop PRIMARY REGION "us-east" REGIONS "eu-west", "ap-south""#;
+const LIMIT: Duration = Duration::from_secs(60);
+
+fn output_of(command: &mut Command) -> Result<String> {
+    let output = command.output().with_context(|| format!("{command:?}; scripts/test installs what tests need"))?;
+    ensure!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(String::from_utf8(output.stdout)?.trim().to_owned())
+}
+
+fn psql(url: &str, statements: &[&str]) -> Result<String> {
+    output_of(Command::new("psql").args(["-XAtq", "-vON_ERROR_STOP=1", url]).args(statements.iter().flat_map(|sql| ["-c", sql])))
+}
+
+fn start(scratch: &Scratch, base_port: u16) -> Result<Regions> {
+    let regions = Regions::up(&scratch.path().join("cluster"), base_port, 1, &["--cache-mib", "64", "--no-latency"])?;
+    psql(&regions.url(1, "defaultdb"), &[CREATE])?;
+    Ok(regions)
+}
+
+/// Runs Python in the project, with one node as its database server.
+fn django(regions: &Regions, node: usize, arguments: &[&str]) -> Result<String> {
+    let home = || std::env::home_dir().unwrap_or_default().join(".cache");
+    let python = std::env::var_os("XDG_CACHE_HOME").map_or_else(home, PathBuf::from).join("meridian/django/bin/python");
+    let port = regions.url(node, "shop").parse::<tokio_postgres::Config>()?.get_ports()[0].to_string();
+    let variables = [("PGPORT", port.as_str()), ("DJANGO_SETTINGS_MODULE", "settings")];
+    output_of(Command::new(python).arg("-B").args(arguments).envs(variables).current_dir(root().join("tests/regions")))
+}
+
+/// The tables that the command alters.
+fn place(url: &str) -> Result<Vec<String>> {
+    let script = output_of(Command::new(binary()).args(["regions", "plan", "--root", "shop_tenant", "--apply", "--url", url]))?;
+    let mut tables: Vec<String> =
+        script.lines().filter_map(|line| Some(line.strip_prefix("ALTER TABLE ")?.split(' ').next()?.into())).collect();
+    tables.dedup();
+    Ok(tables)
+}
+
+#[test]
+fn a_django_shop_takes_the_trips_that_the_manual_says() -> Result<()> {
+    let scratch = Scratch::new("django-regions")?;
+    let regions = start(&scratch, 900)?;
+    let (url, manual) = (regions.url(1, "shop"), std::fs::read_to_string(root().join("docs/sql/regions.md"))?);
+    django(&regions, 2, &["-m", "django", "migrate", "shop"])?;
+    psql(&url, &["INSERT INTO shop_product (price) VALUES (10), (20)"])?;
+    ensure!(place(&url)?.len() == 13);
+    django(&regions, 2, &["-m", "django", "migrate"])?;
+    ensure!(place(&url)? == ["django_session"]);
+    wait_until("each region leads its rows", LIMIT, || are_leases_at_home(&url).unwrap_or(false))?;
+    for level in ["read committed", "serializable"] {
+        psql(&url, &[&format!("ALTER DATABASE shop SET default_transaction_isolation = '{level}'")])?;
+        for (node, region) in regions.nodes().zip(REGIONS) {
+            let trips = django(&regions, node, &["customer.py", &format!("{region}-{}", &level[..4])])?;
+            ensure!(trips.lines().filter(|row| manual.contains(row)).count() == 4, "{level} in {region}:\n{trips}");
+        }
+    }
+    let lines = "SELECT count(*) FROM shop_line GROUP BY crdb_region ORDER BY crdb_region";
+    ensure!(psql(&url, &[lines])? == "20\n20\n20");
+    ensure!(psql(&url, &["UPDATE shop_tenant SET crdb_region = 'ap-south' WHERE slug = 'eu-west-read-0'", lines])? == "20\n18\n22");
+    output_of(Command::new(binary()).args(["check", "--database", "shop", "--url", &url])).map(drop)
+}
+
+#[test]
+fn a_region_that_is_cut_off_refuses_logins_or_serves_stale_reads() -> Result<()> {
+    let scratch = Scratch::new("cut-off-region")?;
+    let regions = start(&scratch, 930)?;
+    let (america, europe) = (regions.url(1, "shop"), regions.url(2, "shop"));
+    psql(&america, &["CREATE TABLE note (id int PRIMARY KEY)"])?;
+    psql(&america, &["ALTER SYSTEM SET max_catalog_staleness = '30s'", "INSERT INTO note VALUES (7)"])?;
+    let closed = "SELECT id FROM note AS OF SYSTEM TIME follower_read_timestamp()";
+    let stale = || psql(&europe, &["SET default_transaction_max_staleness = '1h'", "TABLE note", "BEGIN; TABLE note; COMMIT"]);
+    wait_until("Europe has the row", LIMIT, || psql(&europe, &[closed]).is_ok_and(|rows| rows == "7"))?;
+
+    regions.cluster.run(&["partition", "eu-west"])?;
+    // By then the gateway's lease on the catalog is over.
+    std::thread::sleep(Duration::from_secs(12));
+    ensure!(stale()? == "7\n7");
+    let is_refused = || stale().is_err_and(|error| error.to_string().contains("region \"eu-west\" is cut off"));
+    wait_until("the catalog is too old for logins", LIMIT, is_refused)?;
+    regions.cluster.run(&["heal"])?;
+    wait_until("Europe is back", LIMIT, || psql(&europe, &["TABLE note"]).is_ok()).map(drop)
+}
