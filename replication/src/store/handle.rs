@@ -339,7 +339,11 @@ impl RangeReplica for ReplicaHandle {
             return Timestamp::ZERO;
         }
         let closed = Timestamp::from_raw(self.closed.load(Ordering::Acquire));
-        closed.max(self.sides.inlet.closed(self.range, self.applied_index()))
+        // A leader that has lost its quorum can still read what it has closed for its followers.
+        let has_led = self.lease.read().is_some();
+        let own = if has_led && self.lease().is_err() { self.sides.feed.closed(self.range) } else { Timestamp::ZERO };
+        let published = Timestamp::from_raw(self.published.load(Ordering::SeqCst)).max(own);
+        closed.max(published).max(self.sides.inlet.closed(self.range, self.applied_index()))
     }
 
     fn leave_idle(&self) -> Timestamp {
