@@ -420,3 +420,27 @@ fn a_writer_finds_the_row_whose_parent_has_moved_while_it_waited() {
         }
     });
 }
+
+/// The commit of the first writer does not confirm its locks in other regions.
+#[test]
+fn a_key_stays_unique_when_the_locks_of_its_check_are_lost() {
+    simulated(async {
+        let (gateways, [mut a, mut b, _]) = three(17, 3).await;
+        a.all("create table t (id int primary key) locality regional by row").await;
+        place(&gateways).await;
+        for (id, (level, is_first_done)) in LEVELS.into_iter().flat_map(|level| [(level, false), (level, true)]).enumerate() {
+            b.all(&format!("begin isolation level {level}; select 1")).await;
+            a.all(&format!("begin isolation level read committed; insert into t values ({id}); select 1")).await;
+            for range in
+                gateways.nodes[0].ranges(Span::all()).await.unwrap().into_iter().filter(|range| !range.descriptor.span.start.is_empty())
+            {
+                gateways.cluster.lose_lease(range.descriptor.id, range.leaseholder.unwrap(), Duration::ZERO);
+            }
+            let has_committed = is_first_done && a.run("commit").await.is_ok();
+            let second = b.run(&format!("insert into t values ({id}); commit")).await;
+            let has_committed = has_committed || !is_first_done && a.run("commit").await.is_ok();
+            assert!(!(has_committed && second.is_ok()), "{level}");
+            b.all("rollback").await;
+        }
+    });
+}

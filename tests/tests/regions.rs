@@ -46,6 +46,18 @@ fn place(url: &str) -> Result<Vec<String>> {
     Ok(tables)
 }
 
+/// A range's first key ends with the number of its region, which is also that of the region's node.
+fn are_leases_at_home(url: &str) -> Result<bool> {
+    let ranges = psql(url, &["SHOW RANGES"])?;
+    let is_at_home = |range: &str| {
+        let columns: Vec<&str> = range.split('|').collect();
+        let (leaseholder, start) = (columns[3], columns[8]);
+        let home = ["2", "3"].into_iter().find(|region| start.ends_with(region)).unwrap_or("1");
+        leaseholder == home || !start.starts_with("/Table/public.") && !start.starts_with("/Sequences/0xffffffff")
+    };
+    Ok(ranges.contains("django_session_pkey/3") && ranges.lines().all(is_at_home))
+}
+
 #[test]
 fn a_django_shop_takes_the_trips_that_the_manual_says() -> Result<()> {
     let scratch = Scratch::new("django-regions")?;
@@ -76,6 +88,10 @@ fn a_region_that_is_cut_off_refuses_logins_or_serves_stale_reads() -> Result<()>
     let regions = start(&scratch, 930)?;
     let (america, europe) = (regions.url(1, "shop"), regions.url(2, "shop"));
     psql(&america, &["CREATE TABLE note (id int PRIMARY KEY)"])?;
+    // Europe leads a range that is idle from before the row is written.
+    psql(&america, &["CREATE TABLE idle () LOCALITY REGIONAL BY TABLE IN \"eu-west\""])?;
+    let leaseholder = || psql(&america, &["SHOW RANGES FROM TABLE idle"]).ok()?.split('|').nth(3).map(str::to_owned);
+    wait_until("Europe leads its table", LIMIT, || leaseholder().as_deref() == Some("2"))?;
     psql(&america, &["ALTER SYSTEM SET max_catalog_staleness = '30s'", "INSERT INTO note VALUES (7)"])?;
     let closed = "SELECT id FROM note AS OF SYSTEM TIME follower_read_timestamp()";
     let stale = || psql(&europe, &["SET default_transaction_max_staleness = '1h'", "TABLE note", "BEGIN; TABLE note; COMMIT"]);

@@ -633,6 +633,10 @@ pub trait KvTxn: Send {
     fn begin_statement(&mut self);
     /// Nobody has been told anything that was read yet: the snapshot is taken now, and not when the transaction began.
     fn look_now(&mut self) {}
+    /// Locks keys that should be absent, and tells whether they exist. The locks protect nothing else, so the commit may take no trip for them.
+    async fn lock_absent(&mut self, keys: &[Key], lock: Locking) -> Result<Vec<Got>, KvError> {
+        self.get(keys.iter().map(|key| Get { key: key.clone(), columns: Columns::Existence, lock: Some(lock) }).collect()).await
+    }
     /// Plain reads see all that was written so far. Unlike [`KvTxn::begin_statement`], this keeps the snapshot.
     fn see_own_writes(&mut self) {
         self.begin_statement();

@@ -35,6 +35,10 @@ impl KvTxn for Txn {
         }
     }
 
+    async fn lock_absent(&mut self, keys: &[Key], lock: crate::api::Locking) -> Result<Vec<Got>, KvError> {
+        self.lock_and_read(keys, lock).await
+    }
+
     fn see_own_writes(&mut self) {
         self.buffer.begin_statement();
     }
@@ -508,7 +512,7 @@ impl KvTxn for Txn {
         }
         (self.presumed, self.presumed_wrongly) = (None, false);
         (self.guesses, self.guessed) = (false, 0);
-        (self.prefetched, self.private_spans, self.contended) = Default::default();
+        (self.prefetched, self.private_spans, self.contended, self.absent_at) = Default::default();
         (self.buffer, self.buffer_charge) = (WriteBuffer::default(), Charge::default());
         (self.wrote_bulk, self.pinned, self.present, self.unspilled) = (false, false, None, spill::Unspilled::default());
         (self.continued_under_locks, self.read_under_locks) = (false, false);

@@ -29,6 +29,7 @@
 //! | `transaction_ids` | the IDs of transactions, and which of them a snapshot sees |
 //! | `snapshot_reads` | moves a snapshot whose reads the commit does not validate |
 
+mod absent_keys;
 mod backup;
 mod buffer;
 mod bulk;
@@ -187,6 +188,8 @@ pub(crate) struct Txn {
     private_spans: std::collections::BTreeMap<Key, Key>,
     /// The first row that was locked to be written, and had just been written by another transaction.
     contended: Option<Key>,
+    /// The first snapshot up to which locked keys in other regions are known to be absent.
+    absent_at: Option<Timestamp>,
     /// The shortest time that a read in another region has taken.
     far_delay: Option<std::time::Duration>,
     /// [`KvTxn::end_snapshot`] has lowered the isolation level of this attempt.
@@ -277,6 +280,7 @@ impl Txn {
             prefetched: None,
             private_spans: Default::default(),
             contended: None,
+            absent_at: None,
             far_delay: None,
             snapshot_ended: false,
             background: false,

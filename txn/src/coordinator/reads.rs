@@ -308,6 +308,13 @@ impl ReadSet {
         self.spans.push(read);
     }
 
+    /// A locked key was also read at `at`. If it has had no row since then, it needs no validation up to there; returns whether that is so.
+    pub fn absent_up_to(&mut self, key: &[u8], at: Timestamp) -> bool {
+        let point =
+            self.points.get_mut(key).filter(|point| point.is_locked() && !point.live && point.version.is_none_or(|(ts, _)| ts <= at));
+        point.map(|point| point.valid_at = at).is_some()
+    }
+
     /// Makes the commit check the lock on `key` in every case.
     pub fn require_unbroken(&mut self, key: &[u8]) {
         if let Some(lock) = self.points.get_mut(key).and_then(|point| point.lock.as_mut()) {

@@ -366,6 +366,12 @@ impl ExecContext<'_> {
         self.outcome(outcome)
     }
 
+    /// See `KvTxn::lock_absent`.
+    pub(crate) async fn lock_absent(&mut self, keys: &[Key], lock: meridian_txn::api::Locking) -> Result<Vec<Got>> {
+        let outcome = self.cancel.run(reading(self.functions.monitor(), self.txn.lock_absent(keys, lock))).await?;
+        self.outcome(outcome)
+    }
+
     /// `KvTxn::locked_by_others`, given up on cancellation.
     pub async fn locked_by_others(&mut self, span: Span) -> Result<Option<Vec<Key>>> {
         let outcome = self.cancel.run(self.txn.locked_by_others(span)).await?;

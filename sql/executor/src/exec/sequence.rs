@@ -417,7 +417,10 @@ async fn change(
         }
         // Not to be cancelled half-way: a commit given up on may still have happened.
         match txn.commit().await {
-            Ok(_) => return Ok(()),
+            Ok(_) => {
+                cx.txn.also_waited(txn.stats().trips);
+                return Ok(());
+            }
             Err(KvError::Retry { .. } | KvError::Deadlock { .. }) => txn.restart(),
             Err(error) => return Err(kv_error(error)),
         }

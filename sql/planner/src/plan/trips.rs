@@ -3,7 +3,7 @@
 //! The estimate follows the declared localities. It assumes one batch of rows, no contention, and three nodes in each region.
 
 use super::expr::Expr;
-use super::node::{Insert, Node, Plan, Scan};
+use super::node::{Insert, MergeAction, Node, Plan, Scan};
 use super::{region_key, walk};
 use crate::catalog::descriptor::{IndexDescriptor, IndexState, Oid, RelationDescriptor, RelationKind};
 use crate::catalog::locality::regional_sequence::{Counters, KeyOwners};
@@ -116,7 +116,10 @@ impl Estimator<'_> {
                 self.write(&delete.table, &|_| false, &|_| false);
                 self.children(&delete.table, &|_| true);
             }
-            Node::Merge(merge) => self.write(&merge.table, &|_| true, &|_| true),
+            Node::Merge(merge) => {
+                let is_set = |column: u32| merge.clauses.iter().any(|clause| sets(&clause.action, column));
+                self.write(&merge.table, &|index| index.declared().iter().any(|key| is_set(key.column)), &is_set);
+            }
             _ => {}
         }
     }
@@ -166,6 +169,7 @@ impl Estimator<'_> {
         let is_new = |column: u32| {
             let is_generated = |value: &Expr| match value {
                 Expr::Call { function, .. } if FRESH_VALUES.contains(&function.0.name) => matches!(insert.source.node, Node::Values { .. }),
+                Expr::Const { value: Datum::Null, .. } => true,
                 _ => owned == Some(column) && walk::any(value, &mut |part| drawn_sequence(part).is_some()),
             };
             let rows = match &insert.source.node {
@@ -191,6 +195,7 @@ impl Estimator<'_> {
         if relation.by_row().is_some() {
             if !keys.is_empty() && self.regions.all.len() > 1 {
                 self.check(format!("check {keys} in all regions"));
+                self.estimate.reasons.push("0: the commit checks again if concurrent transactions delay it".to_owned());
             }
         } else if let Some(home) = self.far_home(relation) {
             self.commit.push(format!("write {} in {home}", relation.name));
@@ -222,7 +227,6 @@ impl Estimator<'_> {
             self.commit.push(what);
         } else {
             self.certain(what);
-            self.commit.push("validate the checks".to_owned());
         }
     }
 
@@ -240,6 +244,10 @@ impl Estimator<'_> {
             self.certain(format!("look for children in other regions: {}", far.join(", ")));
         }
     }
+}
+
+fn sets(action: &MergeAction, column: u32) -> bool {
+    matches!(action, MergeAction::Update(values) | MergeAction::Insert(values) if values.iter().any(|(id, _)| *id == column))
 }
 
 fn drawn_sequence(expr: &Expr) -> Option<Oid> {

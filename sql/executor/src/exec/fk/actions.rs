@@ -288,6 +288,10 @@ async fn apply(
     cx.deferred.triggers.depth -= 1;
     let changed = changed?;
     cx.state.checks.has_changed_children |= changed;
+    if changed && key.gives_region() && TriggerEvent::ALL.into_iter().any(|event| key.child.triggers.may_change_rows(event)) {
+        // A BEFORE trigger may have skipped the action, and RF1 allows no orphan.
+        cx.deferred.checks.extend(old.iter().map(|values| Check::NoChildren { key: key.clone(), values: values.clone() }));
+    }
     if changed && action == ReferentialAction::SetDefault && cx.deferred.puts_off(key.timing()) {
         // The check below is part of the action, and an action is never deferred.
         cx.txn.begin_statement();

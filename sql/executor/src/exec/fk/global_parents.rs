@@ -1,4 +1,4 @@
-//! Parents in `GLOBAL` tables, which READ COMMITTED locks without leaving the region.
+//! Parents in `GLOBAL` tables, which a child locks without leaving the region.
 //!
 //! A row lock would take a trip to the leaseholder. So a child's writer takes a weak object lock on the row at its own gateway, and reads the
 //! nearest replica. A transaction that deletes the row, changes its key or locks it `FOR UPDATE` takes the strong lock at all gateways (G2).
@@ -37,9 +37,9 @@ pub(in crate::exec) fn is_global_parent(relation: &RelationDescriptor) -> bool {
     matches!(relation.locality, Some(TableLocality::Global)) && relation.table().is_some_and(|table| !table.referenced_by.is_empty())
 }
 
-/// Whether a child's writer can lock so many parents at its gateway.
+/// Whether a child's writer can lock so many parents at its gateway. REPEATABLE READ neither sees nor validates the present, so it locks the rows.
 pub(super) fn can_lock(count: usize, cx: &mut ExecContext<'_>) -> bool {
-    cx.pace.isolation == Isolation::ReadCommitted && cx.kv.version().allows(Version::LARGE_CLUSTERS) && has_room(count, cx)
+    cx.pace.isolation != Isolation::RepeatableRead && cx.kv.version().allows(Version::LARGE_CLUSTERS) && has_room(count, cx)
 }
 
 /// Takes locks. Returns when conflicting ones were last released.

@@ -196,8 +196,11 @@ async fn existing(mut keys: Vec<Bytes>, cx: &mut ExecContext<'_>) -> Result<FxHa
 
 /// Which of `keys` are there.
 async fn found(keys: &[Bytes], lock: Option<Locking>, cx: &mut ExecContext<'_>) -> Result<Vec<bool>> {
-    let gets = keys.iter().map(|key| Get { key: key.clone(), columns: Columns::Existence, lock }).collect();
-    Ok(cx.get(gets).await?.iter().map(|got| matches!(got, Got::Value(Some(_)))).collect())
+    let got = match lock {
+        Some(lock) => cx.lock_absent(keys, lock).await?,
+        None => cx.get(keys.iter().map(|key| Get { key: key.clone(), columns: Columns::Existence, lock }).collect()).await?,
+    };
+    Ok(got.iter().map(|got| matches!(got, Got::Value(Some(_)))).collect())
 }
 
 /// The entries of `probes` that are there. A claim proves nothing: its row may be about to be deleted, or it may be left from earlier owners.

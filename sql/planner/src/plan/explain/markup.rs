@@ -15,7 +15,7 @@ fn element(name: &str, value: &Value, indent: usize, out: &mut String) {
     let margin = " ".repeat(indent);
     let members: Vec<(&str, &Value)> = match value {
         Value::Object(members) => members.iter().map(|(name, member)| (name.as_str(), member)).collect(),
-        Value::Array(items) => items.iter().map(|item| ("Plan", item)).collect(),
+        Value::Array(items) => items.iter().map(|item| (if item.is_object() { "Plan" } else { "Item" }, item)).collect(),
         scalar => {
             let text = scalar.as_str().map_or_else(|| scalar.to_string(), escaped);
             out.push_str(&format!("{margin}<{tag}>{text}</{tag}>\n"));
@@ -41,7 +41,7 @@ pub fn yaml(plan: &Value, around: &[(&str, Value)]) -> String {
         out.push_str(&format!("\n  {name}: "));
         match value {
             Value::Object(_) => members(value, 4, false, &mut out),
-            Value::Array(_) => {}
+            Value::Array(items) => items.iter().for_each(|item| out.push_str(&format!("\n    - {item}"))),
             other => out.push_str(&other.to_string()),
         }
     }
