@@ -184,7 +184,7 @@ mod controls_of_large_clusters {
 
     #[test]
     fn evicted_reads() {
-        assert_needs(Mechanism::EvictedReads, 1, Overrides { evict: true, faults: Some(Vec::new()), ..Overrides::default() }, "");
+        assert_needs(Mechanism::EvictedReads, 2, Overrides { evict: true, faults: Some(Vec::new()), ..Overrides::default() }, "");
     }
 }
 
