@@ -306,7 +306,7 @@ fn locks_on_one_key_do_not_deadlock() {
     });
 }
 
-/// A parent that every region reads at home is not locked: whoever deletes it and whoever refers to it cannot both commit.
+/// A transaction that deletes a `GLOBAL` parent and one that refers to it cannot both commit.
 #[test]
 fn no_child_loses_its_parent() {
     simulated(async {

@@ -35,7 +35,7 @@ pub async fn referred(key: &ForeignKey, keys: &[Vec<Datum>], cx: &mut ExecContex
 }
 
 /// Makes the commit check that no child has come where none was seen. Mostly that is not needed: a transaction that adds a child locks its parent, and so waits
-/// for one that deletes the parent. But a parent in a table that every region reads at home (`parents`) is not locked by those who add children.
+/// for one that deletes the parent. But a serializable child takes no lock on a `GLOBAL` parent where `global_parents::can_lock` says no.
 fn insist(key: &ForeignKey, cx: &mut ExecContext<'_>) -> Result<()> {
     needs_validation(key, cx).map(|needs| cx.txn.insist(needs))
 }

@@ -15,7 +15,7 @@ use crate::catalog::locality::TableLocality;
 use crate::error::{Result, SqlError};
 use crate::exec::context::{ExecContext, kv_error};
 
-/// The object locks of one transaction. Beyond that a child's writer locks rows, and a parent's writer excludes the children of the whole table.
+/// The object locks of one transaction. Beyond that a child's writer locks or validates rows, and a parent's writer excludes the children of the whole table.
 const LOCKS_MAX: usize = 512;
 /// The first byte of the names of these locks.
 const PREFIX: u8 = b'K';

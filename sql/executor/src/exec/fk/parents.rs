@@ -213,7 +213,7 @@ pub(super) struct ParentKey {
     places: Option<[Vec<i32>; 2]>,
     /// For a key that refers to one partition: the numbers of its rows.
     partitions: Option<Vec<i32>>,
-    /// A parent that is found stays as long as the transaction lasts. One of a table that every region reads at home is not locked where the commit holds to plain reads:
+    /// A parent that is found stays as long as the transaction lasts. One of a table that every region reads at home gets no row lock where the commit holds to plain reads:
     /// that would be a trip.
     locks: ParentLocks,
     /// The parent's table, if it is `GLOBAL`.
