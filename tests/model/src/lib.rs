@@ -20,8 +20,9 @@
 //! the protocol knows; no step looks at it.
 //!
 //! Beside it, and smaller: [`merge`], two ranges that become one; [`gateway_lease`], table locks and the cached catalog; [`spill`], a large transaction;
-//! [`row_handover`], a contended row.
+//! [`row_handover`], a contended row; [`absent_keys`], a unique check in another region.
 
+pub mod absent_keys;
 pub mod gateway_lease;
 pub mod invariants;
 pub mod merge;

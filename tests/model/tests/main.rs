@@ -1,5 +1,6 @@
 //! The integration tests of the models: one executable, with a module for each file.
 
+mod absent_keys;
 mod exhaustive;
 mod gateway_leases;
 mod merging;
