@@ -93,6 +93,8 @@ fn a_region_that_is_cut_off_refuses_logins_or_serves_stale_reads() -> Result<()>
     let leaseholder = || psql(&america, &["SHOW RANGES FROM TABLE idle"]).ok()?.split('|').nth(3).map(str::to_owned);
     wait_until("Europe leads its table", LIMIT, || leaseholder().as_deref() == Some("2"))?;
     psql(&america, &["ALTER SYSTEM SET max_catalog_staleness = '30s'", "INSERT INTO note VALUES (7)"])?;
+    let as_option = psql(&format!("{america}&options=-cmax_catalog_staleness%3D1h"), &["SELECT 1"]);
+    ensure!(as_option.is_err_and(|error| error.to_string().contains("cannot be changed now")));
     let closed = "SELECT id FROM note AS OF SYSTEM TIME follower_read_timestamp()";
     let stale = || psql(&europe, &["SET default_transaction_max_staleness = '1h'", "TABLE note", "BEGIN; TABLE note; COMMIT"]);
     wait_until("Europe has the row", LIMIT, || psql(&europe, &[closed]).is_ok_and(|rows| rows == "7"))?;
