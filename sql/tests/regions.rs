@@ -155,7 +155,10 @@ const LEVELS: [&str; 3] = ["serializable", "repeatable read", "read committed"];
 
 /// Gateways in three regions of one database, the first three of them with replicas, and a client of each of those.
 async fn three(seed: u64, nodes: usize) -> (Gateways, [Client; 3]) {
-    let gateways = Gateways::with_nodes(seed, nodes).await;
+    with_regions(Gateways::with_nodes(seed, nodes).await).await
+}
+
+async fn with_regions(gateways: Gateways) -> (Gateways, [Client; 3]) {
     let mut clients = [gateways.client(0).await, gateways.client(1).await, gateways.client(2).await];
     clients[0].all("alter database defaultdb primary region \"us-east\"; alter database defaultdb add region \"eu-west\"").await;
     clients[0].all("alter database defaultdb add region \"ap-south\"").await;
@@ -421,26 +424,93 @@ fn a_writer_finds_the_row_whose_parent_has_moved_while_it_waited() {
     });
 }
 
-/// The commit of the first writer does not confirm its locks in other regions.
-#[test]
-fn a_key_stays_unique_when_the_locks_of_its_check_are_lost() {
-    simulated(async {
-        let (gateways, [mut a, mut b, _]) = three(17, 3).await;
-        a.all("create table t (id int primary key) locality regional by row").await;
-        place(&gateways).await;
-        for (id, (level, is_first_done)) in LEVELS.into_iter().flat_map(|level| [(level, false), (level, true)]).enumerate() {
-            b.all(&format!("begin isolation level {level}; select 1")).await;
-            a.all(&format!("begin isolation level read committed; insert into t values ({id}); select 1")).await;
-            for range in
-                gateways.nodes[0].ranges(Span::all()).await.unwrap().into_iter().filter(|range| !range.descriptor.span.start.is_empty())
-            {
+/// Two regions insert one key, and the first loses all its locks, or those in other regions. Returns the number of commits of each race.
+async fn winners_after_lost_locks() -> Vec<usize> {
+    let (gateways, [mut a, mut b, _]) = three(17, 3).await;
+    a.all("create table t (id int primary key) locality regional by row").await;
+    place(&gateways).await;
+    let (home, mut winners) = (gateways.nodes[0].node(), Vec::new());
+    let races = [(false, [0, 1]), (false, [1, 0]), (true, [0, 1]), (true, [1, 0])];
+    for (id, (level, (loses_all, delays))) in LEVELS.into_iter().flat_map(|level| races.map(|race| (level, race))).enumerate() {
+        b.all(&format!("begin isolation level {level}; select 1")).await;
+        a.all(&format!("begin isolation level read committed; insert into t values ({id}); select 1")).await;
+        for range in gateways.nodes[0].ranges(Span::all()).await.unwrap() {
+            if !range.descriptor.span.start.is_empty() && (loses_all || range.leaseholder != Some(home)) {
                 gateways.cluster.lose_lease(range.descriptor.id, range.leaseholder.unwrap(), Duration::ZERO);
             }
-            let has_committed = is_first_done && a.run("commit").await.is_ok();
-            let second = b.run(&format!("insert into t values ({id}); commit")).await;
-            let has_committed = has_committed || !is_first_done && a.run("commit").await.is_ok();
-            assert!(!(has_committed && second.is_ok()), "{level}");
-            b.all("rollback").await;
         }
+        let commits = async |client: &mut Client, delay: u64, sql: &str| {
+            tokio::time::sleep(Duration::from_secs(delay)).await;
+            usize::from(client.run(sql).await.is_ok())
+        };
+        let insert = format!("insert into t values ({id}); commit");
+        let (first, second) = tokio::join!(commits(&mut a, delays[0], "commit"), commits(&mut b, delays[1], &insert));
+        winners.push(first + second);
+        b.all("rollback").await;
+    }
+    winners
+}
+
+#[test]
+fn a_key_stays_unique_when_the_locks_of_its_check_are_lost() {
+    simulated(async { assert_eq!(winners_after_lost_locks().await, vec![1; 4 * LEVELS.len()]) });
+}
+
+#[cfg(debug_assertions)]
+#[test]
+fn lost_locks_allow_a_duplicate_without_validation() {
+    use meridian_clock::controls::{Mechanism, switch_off_mechanisms};
+    simulated(async {
+        // The switch ends with the thread of this test.
+        std::mem::forget(switch_off_mechanisms(&[Mechanism::AbsentKeyValidation]));
+        assert!(winners_after_lost_locks().await.contains(&2));
+    });
+}
+
+/// A cluster in which 1,024 locks cause a spill, with a table `t` by row.
+async fn with_early_spills() -> (Gateways, [Client; 3]) {
+    let config = meridian_txn::Config { proposal_bytes_max: 32 << 10, ..Default::default() };
+    let (gateways, mut clients) = with_regions(Gateways::with_config(18, 3, config).await).await;
+    clients[0].all("create table t (id int primary key, n int) locality regional by row").await;
+    clients[0].all("create table child (t int references t)").await;
+    place(&gateways).await;
+    (gateways, clients)
+}
+
+#[test]
+fn a_large_insert_keeps_few_locks_and_finds_a_concurrent_duplicate() {
+    simulated(async {
+        let (gateways, [mut a, mut b, _]) = with_early_spills().await;
+        let load =
+            "begin isolation level read committed; insert into t select 2 * g from generate_series(1, 5000) g; insert into t values (0)";
+        a.all(load).await;
+        assert!(gateways.nodes[0].locks().await.len() < 3000);
+        // A serializable check pushes the spilled row, and takes no lock.
+        b.all("begin isolation level serializable; insert into t values (2); commit").await;
+        assert_eq!(a.run("commit").await.unwrap_err().code.as_str(), "40001");
+
+        b.all("delete from t").await;
+        a.all(load).await;
+        b.all("begin isolation level read committed; insert into t values (3, 0)").await;
+        let upsert = a.run("insert into t values (3, 1) on conflict (id) do update set n = 7 returning n");
+        assert_eq!(tokio::join!(upsert, b.all("select pg_sleep(1); commit")).0.unwrap(), [["7"]]);
+        a.all("commit").await;
+
+        // These parents are not in the two other regions.
+        b.all("begin isolation level read committed; insert into child select id from t; insert into child values (0)").await;
+        assert!(gateways.nodes[0].locks().await.len() < 3000);
+    });
+}
+
+#[test]
+fn a_rollback_to_a_savepoint_releases_many_locks_in_one_round() {
+    simulated(async {
+        let (gateways, [mut a, ..]) = with_early_spills().await;
+        a.all("begin isolation level read committed; savepoint s; insert into t select generate_series(1, 400)").await;
+        let begun = tokio::time::Instant::now();
+        a.all("rollback to s").await;
+        // A simulated message takes at most 3 ms.
+        assert!(begun.elapsed() < Duration::from_millis(20), "{:?}", begun.elapsed());
+        assert_eq!(gateways.nodes[0].locks().await, []);
     });
 }

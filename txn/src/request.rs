@@ -350,6 +350,8 @@ pub enum Request {
     Ingest { entries: Vec<(Key, Option<Bytes>)> },
     /// `Finish` of a commit that leaves the intents on `keys` to their next writers (H1). From cluster version 10.
     ReportCommit { anchor: Key, at: Timestamp, keys: Vec<Key> },
+    /// `Unlock` of many keys, each with the strength to keep. From cluster version 10.
+    UnlockKeys { keys: Vec<(Key, Option<LockStrength>)> },
 }
 
 impl Request {

@@ -36,6 +36,8 @@ pub enum Mechanism {
     KeyClaims,
     /// The remover of a row of a GLOBAL table waits for the writers of its children at all gateways. Off: it does not.
     GlobalParentLocks,
+    /// A commit above the snapshot of a unique check in another region validates that key. Off: it relies on the lock alone.
+    AbsentKeyValidation,
 }
 
 impl Mechanism {
@@ -54,6 +56,7 @@ impl Mechanism {
         Mechanism::RowsFollowParent,
         Mechanism::KeyClaims,
         Mechanism::GlobalParentLocks,
+        Mechanism::AbsentKeyValidation,
     ];
 
     /// All of them.

@@ -286,6 +286,9 @@ impl Txn {
         let columns = if self.strict() { want.columns.clone() } else { kept_still(keeps) };
         let check = if reference && !self.unbroken_locks { LockCheck::Reference } else { self.check_for(want.explicit) };
         let lock = self.granted(key, keeps, reply.hint, check);
+        if keeps == LockStrength::KeyShare && reply.value.is_none() && key[..] >= *super::spill::TABLES_START && !self.unbroken_locks {
+            self.packed.missed.push(key.clone());
+        }
         // KEY SHARE does not keep an insert out, so at the weaker levels it protects nothing where there is no row.
         let protects = self.strict() || keeps > LockStrength::KeyShare || reply.value.is_some() || self.lock_on(key).is_some();
         if !protects {

@@ -139,6 +139,10 @@ impl KvTxn for Txn {
         if let Some(first) = gets.first().filter(|_| self.probe == Probe::On) {
             Box::pin(self.probe_before_read(&first.key)).await?;
         }
+        if self.has_many_absent_locks() {
+            let outcome = Box::pin(self.release_absent_locks()).await;
+            self.settle(outcome)?;
+        }
         self.spill_if_due().await?;
         if self.notes_snapshot_reads() {
             gets.iter().for_each(|get| self.snapshot_reads.note(&get.key, None));
@@ -409,6 +413,7 @@ impl KvTxn for Txn {
         self.roll_back_spilled(savepoint);
         self.buffer_charge.set(&self.gateway.config.memory, self.buffer.bytes());
         self.reads.insisted.rollback_to(savepoint);
+        self.packed.rollback_to(savepoint);
         // What failed was a read, or the wait for a lock. Whatever it had read or locked by then still counts, so the transaction may go on without it.
         if self.state == State::Failed {
             self.state = State::Open;
@@ -512,7 +517,7 @@ impl KvTxn for Txn {
         }
         (self.presumed, self.presumed_wrongly) = (None, false);
         (self.guesses, self.guessed) = (false, 0);
-        (self.prefetched, self.private_spans, self.contended, self.absent_at) = Default::default();
+        (self.prefetched, self.private_spans, self.contended, self.absent_at, self.packed) = Default::default();
         (self.buffer, self.buffer_charge) = (WriteBuffer::default(), Charge::default());
         (self.wrote_bulk, self.pinned, self.present, self.unspilled) = (false, false, None, spill::Unspilled::default());
         (self.continued_under_locks, self.read_under_locks) = (false, false);

@@ -17,6 +17,7 @@
 //! | `fetch`, `pages`, `reads` | reads; many spans at once; the read set |
 //! | `prefetched_rows`, `private_spans` | reads that need no request: rows that came with their index entries; new tables |
 //! | `constraint_reads` | reads that are validated at every isolation level |
+//! | `absent_keys`, `packed_keys` | unique checks in other regions, of small and of large transactions |
 //! | `row_locks`, `changed_rows` | locks: their check at the commit and early release; rows that change before they are locked |
 //! | `optimistic_check`, `optimistic_read`, `own_writes` | values that are used while they are verified; rows as a nearby replica has them, or as this gateway has written them |
 //! | `trips`, `waits` | the trips that the transaction waits for; the gateway's totals |
@@ -48,6 +49,7 @@ pub(crate) mod object_locks;
 mod optimistic_check;
 mod optimistic_read;
 mod own_writes;
+mod packed_keys;
 mod pages;
 mod prefetched_rows;
 mod private_spans;
@@ -186,6 +188,7 @@ pub(crate) struct Txn {
     prefetched: Option<Box<prefetched_rows::PrefetchedRows>>,
     /// [`KvTxn::declare_private`]: the end of each span by its start.
     private_spans: std::collections::BTreeMap<Key, Key>,
+    packed: packed_keys::PackedKeys,
     /// The first row that was locked to be written, and had just been written by another transaction.
     contended: Option<Key>,
     /// The first snapshot up to which locked keys in other regions are known to be absent.
@@ -279,6 +282,7 @@ impl Txn {
             snapshot_reads: SnapshotReads::default(),
             prefetched: None,
             private_spans: Default::default(),
+            packed: Default::default(),
             contended: None,
             absent_at: None,
             far_delay: None,

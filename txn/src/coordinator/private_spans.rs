@@ -9,12 +9,18 @@ use crate::leaseholder::rest;
 impl Txn {
     /// The private span that contains `key`, unless writes may have left the buffer.
     pub(super) fn private_span(&self, key: &Key) -> Option<Span> {
+        self.declared_span(key).filter(|_| self.bulk.is_none() && !self.wrote_bulk)
+    }
+
+    fn declared_span(&self, key: &Key) -> Option<Span> {
         let (start, end) = self.private_spans.range::<Key, _>(..=key).next_back()?;
-        (key < end && self.bulk.is_none() && !self.wrote_bulk).then(|| Span { start: start.clone(), end: end.clone() })
+        (key < end).then(|| Span { start: start.clone(), end: end.clone() })
     }
 
     pub(super) fn get_private(&self, get: &Get) -> Option<Got> {
-        self.private_span(&get.key).map(|_| Got::Value(self.buffer.visible(&get.key, get.lock.is_some()).cloned().flatten()))
+        self.declared_span(&get.key)?;
+        let is_buffered = self.spilled().map_or(self.bulk.is_none() && !self.wrote_bulk, |spilled| spilled.around(&get.key).is_none());
+        is_buffered.then(|| Got::Value(self.buffer.visible(&get.key, get.lock.is_some()).cloned().flatten()))
     }
 
     pub(super) fn scan_private(&self, scan: &Scan) -> Result<Option<Page>, KvError> {

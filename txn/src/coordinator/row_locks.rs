@@ -12,7 +12,8 @@ use std::collections::BTreeSet;
 use futures::future::join_all;
 use meridian_clock::Timestamp;
 use meridian_clock::controls::{self, Control};
-use meridian_storage::{Key, Span};
+use meridian_storage::{Key, Span, Version};
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::Txn;
 use crate::api::{KvError, LOCK_CHECKS, LockStrength, RetryCause, Savepoint};
@@ -21,6 +22,8 @@ use crate::router::{Backoff, SendError, unexpected};
 
 /// Requests to release single locks that are under way at once.
 const UNLOCKS_AT_ONCE: usize = 64;
+/// More locks than that are released by range, so many at a time.
+const UNLOCKED_KEYS: usize = 16_384;
 
 /// What the commit checks of a lock beside the locked row, least first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -186,15 +189,35 @@ impl Txn {
         self.send_unlocks(keys).await;
     }
 
+    /// Releases the locks on `keys`, so that no rollback to a savepoint has to.
+    pub(super) async fn release_for_good(&mut self, keys: &[Key]) {
+        let (released, strict) = (keys.iter().collect::<FxHashSet<&Key>>(), self.strict());
+        self.lock_log.retain(|(_, logged)| !matches!(logged, Logged::Key { key, .. } if released.contains(key)));
+        for key in keys {
+            if self.lock_on(key).is_some() {
+                self.reads.restore_lock(key, None, strict);
+            }
+        }
+        self.send_unlocks(keys).await;
+    }
+
     /// Makes the leaseholders' locks on `keys` no stronger than the read set has them. A lock that cannot be released stays until the transaction ends.
     pub(super) async fn send_unlocks(&mut self, keys: &[Key]) {
         let (router, header) = (self.gateway.router.clone(), self.header());
-        for some in keys.chunks(UNLOCKS_AT_ONCE) {
-            let unlock = |key: &Key| (key.clone(), Request::Unlock { key: key.clone(), keep: self.lock_on(key).map(|lock| lock.strength) });
-            let requests: Vec<(Key, Request)> = some.iter().map(unlock).collect();
-            let answers = join_all(requests.iter().map(|(key, request)| router.ask(key, &header, request))).await;
+        let by_range = keys.len() > UNLOCKS_AT_ONCE && router.all_know(Version::LARGE_CLUSTERS);
+        for some in keys.chunks(if by_range { UNLOCKED_KEYS } else { UNLOCKS_AT_ONCE }) {
+            let kept: FxHashMap<&Key, LockStrength> = some.iter().filter_map(|key| Some((key, self.lock_on(key)?.strength))).collect();
+            let keep = |key: &Key| kept.get(key).copied();
+            let error = if by_range {
+                let request = |keys: Vec<Key>| Request::UnlockKeys { keys: keys.iter().map(|key| (key.clone(), keep(key))).collect() };
+                router.ask_all(some, &header, &request).await.err()
+            } else {
+                let requests: Vec<(Key, Request)> =
+                    some.iter().map(|key| (key.clone(), Request::Unlock { key: key.clone(), keep: keep(key) })).collect();
+                join_all(requests.iter().map(|(key, request)| router.ask(key, &header, request))).await.into_iter().find_map(Result::err)
+            };
             router.registry.has_unlocked(self.attempt);
-            if let Some(error) = answers.into_iter().find_map(Result::err) {
+            if let Some(error) = error {
                 tracing::debug!(%error, "locks that were given up stay until the transaction ends");
                 return;
             }

@@ -184,7 +184,11 @@ impl Txn {
     }
 
     fn has_many_locks(&self) -> bool {
-        self.reads.locks().saturating_sub(self.unspilled.locks) > self.spill_bytes() / BYTES_A_LOCK
+        self.reads.locks().saturating_sub(self.unspilled.locks) > self.unspilled_locks_max()
+    }
+
+    pub(super) fn unspilled_locks_max(&self) -> usize {
+        self.spill_bytes() / BYTES_A_LOCK
     }
 
     /// See `KvTxn::is_spill_due`.

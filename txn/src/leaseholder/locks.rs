@@ -258,6 +258,17 @@ impl LockTable {
         }
     }
 
+    /// [`Self::release_one`] for each key, with one pass over the attempt's list.
+    pub fn release_many(&mut self, keys: &[(Key, Option<LockStrength>)], attempt: AttemptId) {
+        let released: rustc_hash::FxHashSet<&Key> = keys.iter().filter(|(_, keep)| keep.is_none()).map(|(key, _)| key).collect();
+        let mut held = self.held.remove(&attempt).unwrap_or_default();
+        held.retain(|key| !released.contains(key));
+        keys.iter().for_each(|(key, keep)| self.release_one(key, attempt, *keep));
+        if !held.is_empty() {
+            self.held.entry(attempt).or_default().extend(held);
+        }
+    }
+
     /// The epochs, for the successor in a planned move.
     pub fn epochs(&self) -> Epochs {
         (self.epoch, self.entries.values().flat_map(|entry| entry.holders.iter().map(|h| h.epoch)).collect())

@@ -418,6 +418,12 @@ impl Leaseholders {
                 inner.locks.release_one(key, header.attempt, *keep);
                 Ok(Response::Done)
             }
+            Request::UnlockKeys { keys } => {
+                let mut inner = state.lock();
+                keys.iter().try_for_each(|(key, _)| state.admit(&inner, key)).map_err(refusal)?;
+                inner.locks.release_many(keys, header.attempt);
+                Ok(Response::Done)
+            }
             Request::UnlockSpan { span, keep } => {
                 let mut inner = state.lock();
                 state.admit_span(&inner, span).map_err(refusal)?;
@@ -623,6 +629,7 @@ impl Leaseholders {
             | Request::Release { .. }
             | Request::Learn { .. }
             | Request::Unlock { .. }
+            | Request::UnlockKeys { .. }
             | Request::UnlockSpan { .. }
             | Request::LockedKeys { .. }
             | Request::Clear { .. }

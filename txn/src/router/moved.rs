@@ -48,6 +48,7 @@ pub(super) fn first_key(request: &Request) -> Option<&Key> {
         | Request::GiveBack { key, .. }
         | Request::Standing { key } => Some(key),
         Request::Spill { writes, .. } => writes.first().map(|write| &write.key),
+        Request::UnlockKeys { keys } => keys.first().map(|(key, _)| key),
         Request::SpillLocks { locks, .. } => locks.first().map(|lock| &lock.key),
         Request::GetSpilled { anchor, keys, .. } => keys.first().or(Some(anchor)),
         Request::RollBackSpilled { span, .. } | Request::ScanSpilled { span, .. } => Some(&span.start),

@@ -49,6 +49,9 @@ impl Txn {
         if self.presumed.is_some() {
             Box::pin(self.confirm_now()).await?;
         }
+        if !self.packed.is_empty() {
+            Box::pin(self.validate_packed(at)).await?;
+        }
         self.renew_relied(at);
         let mut reads = self.reads_at(at);
         self.stats.validations += u64::from(!reads.is_empty());

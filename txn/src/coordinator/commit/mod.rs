@@ -216,7 +216,7 @@ impl Txn {
     async fn commit_writes(&mut self, commit: &Commit<'_>, progress: &mut Progress) -> Result<Timestamp, KvError> {
         let &Commit { writes, anchor, .. } = commit;
         let mut at = self.commit_snapshot().max(self.reads.newest_locked()).max(commit.highest).max(self.commit_floor);
-        let mut one_phase = !commit.large && !self.is_ahead(self.hint);
+        let mut one_phase = !commit.large && !self.is_ahead(self.hint) && self.packed.is_empty();
         let (mut on_the_way, mut may_delegate) = (true, true);
         let (mut backoff, mut pushes) = (Backoff::new(), 0);
         if self.long_reads {
