@@ -146,6 +146,11 @@ impl Leaseholders {
         }
     }
 
+    /// The least timestamp at which the reads of others allow `attempt` to write `key`. `None`: this node does not lead it.
+    pub(crate) fn read_floor(&self, key: &Key, attempt: AttemptId) -> Option<Timestamp> {
+        Some(self.serving(key)?.lock().tscache.floor(key, attempt))
+    }
+
     /// One point read, plain or locking: the answer, or what is in the way.
     pub(crate) fn try_point(&self, state: &Arc<RangeState>, header: &Header, get: &PointGet) -> Result<PointReply, Blocked> {
         self.evaluate(&mut Loads::default(), || self.read_point(state, header, get))

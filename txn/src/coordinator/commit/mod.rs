@@ -263,6 +263,7 @@ impl Txn {
             }
             if !progress.is_staged() {
                 at = at.max(self.first_aim(delegate.is_some()));
+                at = at.max(self.aim_of_contended(writes, at));
             }
             self.check_session_locks(at)?;
             let delegation = Box::pin(self.validate_before_intents(delegate.filter(|_| may_delegate), at)).await?;
@@ -311,6 +312,21 @@ impl Txn {
             _ if self.is_ahead(self.hint) => Timestamp::ZERO,
             Some(delay) if is_far && self.hint > self.started && !self.wrote_bulk => self.hint.max(self.after_arrival(delay)),
             _ => self.hint,
+        }
+    }
+
+    /// Others keep reading a contended row while it is locked. If this node leads it, the commit aims above those reads, and above the ones that
+    /// will come during a validation in another region. A push would hold the row for a second round.
+    fn aim_of_contended(&self, writes: &[Write], at: Timestamp) -> Timestamp {
+        let floor = self.contended_write(writes).and_then(|write| self.gateway.router.leaseholders().read_floor(&write.key, self.attempt));
+        let Some(floor) = floor.filter(|floor| *floor > at && !self.is_ahead(self.hint)) else { return at };
+        let validates_far = || {
+            let reads = self.reads_at(floor);
+            reads.points.iter().map(|read| &read.key).chain(reads.spans.iter().map(|read| &read.span.start)).any(|key| self.is_far(key))
+        };
+        match self.far_delay.filter(|_| validates_far()) {
+            Some(delay) => floor.max(self.gateway.clock.now().latest.plus((delay + AIM_AHEAD).min(FAR_AIM_MAX))),
+            None => floor,
         }
     }
 
