@@ -295,3 +295,41 @@ async fn a_long_read_notices_what_landed_in_it() {
         assert_eq!(held, changed.is_none_or(|key| !("b".."d").contains(&key)), "{changed:?}");
     }
 }
+
+/// A write between two keys that were read conflicts only if the reads have been merged, which bounds their memory.
+async fn assert_merges(isolation: Isolation, read: impl AsyncFn(&mut dyn KvTxn)) {
+    for (written, conflicts) in [("same-idx0000001", true), ("unrelated", false)] {
+        let node = store(&[]).await;
+        let mut txn = node.begin(TxnOptions { isolation, ..TxnOptions::default() });
+        txn.begin_statement();
+        read(&mut *txn).await;
+        write(&node, &[(written, "1")]).await;
+        // This read puts the commit above that write.
+        get(&mut *begin(&node), "result").await;
+        put(&mut *txn, "result", "1").await;
+        assert_eq!(txn.commit().await.is_err(), conflicts, "{written}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn serializable_locks_on_absent_keys_are_merged() {
+    let lock = Some(Locking { strength: LockStrength::KeyShare, wait: LockWait::Block(None) });
+    assert_merges(Isolation::Serializable, async |txn| {
+        for batch in 0..280 {
+            let get = |n| Get { key: key(&format!("same-idx{:07}", 2 * (1000 * batch + n))), columns: Columns::Existence, lock };
+            txn.get((0..1000).map(get).collect()).await.unwrap();
+        }
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn span_reads_of_constraints_are_merged() {
+    assert_merges(Isolation::RepeatableRead, async |txn| {
+        txn.insist(true);
+        for n in 0..200_001 {
+            txn.scan(scan(&format!("same-idx{:07}", 2 * n), &format!("same-idx{:07}", 2 * n + 1), 0, false)).await.unwrap();
+        }
+    })
+    .await;
+}

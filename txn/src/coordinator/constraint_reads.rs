@@ -4,7 +4,7 @@
 //! savepoint before it: the writes that depended on it are gone then.
 
 use meridian_clock::Timestamp;
-use meridian_clock::thresholds::EXACT_CONSTRAINT_READS;
+use meridian_clock::thresholds::{EXACT_CONSTRAINT_READS, EXACT_READS};
 use meridian_storage::key::INDEX_PREFIX_BYTES;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
@@ -25,27 +25,32 @@ impl ConstraintReads {
     /// Records a point read.
     pub fn add_point(&mut self, position: u64, read: PointRead) {
         if self.points.len() >= EXACT_CONSTRAINT_READS.get() {
-            self.coarsen();
+            let points = std::mem::take(&mut self.points).into_iter();
+            self.add_merged(points.map(|(position, read)| (Span::point(read.key), position, read.valid_at)).collect());
         }
         self.points.push((position, read));
     }
 
     /// Records a span read.
     pub fn add_span(&mut self, position: u64, read: SpanRead) {
+        if self.spans.len() >= EXACT_READS.get() {
+            let spans = std::mem::take(&mut self.spans).into_iter();
+            self.add_merged(spans.map(|(position, read)| (read.span, position, read.valid_at)).collect());
+        }
         if !read.span.is_empty() {
             self.spans.push((position, read));
         }
     }
 
-    fn coarsen(&mut self) {
-        let mut points = std::mem::take(&mut self.points);
-        points.sort_by(|a, b| a.1.key.cmp(&b.1.key));
+    /// Adds one span for each index in place of `all`. It holds only if nobody writes there.
+    fn add_merged(&mut self, mut all: Vec<(Span, u64, Timestamp)>) {
+        all.sort_unstable();
         let same_index = |a: &Key, b: &Key| a.iter().zip(b).take(INDEX_PREFIX_BYTES).all(|(a, b)| a == b);
-        for reads in points.chunk_by(|a, b| same_index(&a.1.key, &b.1.key)) {
-            let (Some((_, first)), Some((_, last))) = (reads.first(), reads.last()) else { continue };
-            let span = Span { start: first.key.clone(), end: Span::point(last.key.clone()).end };
-            let position = reads.iter().map(|(position, _)| *position).min().unwrap_or(0);
-            let valid_at = reads.iter().map(|(_, read)| read.valid_at).min().unwrap_or(Timestamp::ZERO);
+        for reads in all.chunk_by(|a, b| same_index(&a.0.start, &b.0.start)) {
+            let Some(end) = reads.iter().map(|(span, ..)| &span.end).max() else { continue };
+            let span = Span { start: reads[0].0.start.clone(), end: end.clone() };
+            let position = reads.iter().map(|(_, position, _)| *position).min().unwrap_or(0);
+            let valid_at = reads.iter().map(|(.., valid_at)| *valid_at).min().unwrap_or(Timestamp::ZERO);
             let (direction, columns) = (Direction::Forward, Columns::Existence);
             self.spans.push((position, SpanRead { span, direction, columns, program: None, digest: UNTOUCHED, valid_at }));
         }

@@ -95,6 +95,11 @@ impl Txn {
         keys.retain(is_needless);
         keys.extend(checked.into_iter().map(|(_, key)| key));
         self.release_for_good(&keys).await;
+        if self.strict() {
+            // These reads still count. They can be merged into spans once they are known to hold at the snapshot.
+            self.validate(self.reads.to_validate(self.read_ts, &|_| false, false, false), self.read_ts).await?;
+            self.reads.make_room();
+        }
         Ok(())
     }
 

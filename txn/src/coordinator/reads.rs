@@ -346,7 +346,8 @@ impl ReadSet {
         points.filter_map(|(key, point)| Some((key.clone(), point.lock?.strength))).collect()
     }
 
-    fn make_room(&mut self) {
+    /// Merges the reads if they are many.
+    pub fn make_room(&mut self) {
         if self.unlocked + self.spans.len() >= EXACT_READS.get() + self.unmerged {
             self.coarsen();
         }
