@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Writes sql/executor/src/system_catalog/golden/postgres15.txt: what PostgreSQL 15 shows of golden/fixture.sql.
+# Writes sql/system_catalog/src/system_catalog/golden/postgres15.txt: what PostgreSQL 15 shows of golden/fixture.sql.
 # Usage: scripts/generate/system-catalog-golden.sh "host=127.0.0.1 port=5432 user=root"   (makes and drops the database "defaultdb")
 set -euo pipefail
-cd "$(dirname "$0")/../../sql/executor/src/system_catalog/golden"
+cd "$(dirname "$0")/../../sql/system_catalog/src/system_catalog/golden"
 server=$1
 psql "$server dbname=postgres" -qX -c 'DROP DATABASE IF EXISTS defaultdb' -c 'CREATE DATABASE defaultdb'
 sql() { psql "$server dbname=defaultdb" -qAtX -v ON_ERROR_STOP=1 "$@"; }

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Writes sql/executor/src/system_catalog/data/ from a running PostgreSQL 15: what of its catalog is the same in every database. Everything is taken; which rows are
+# Writes sql/system_catalog/src/system_catalog/data/ from a running PostgreSQL 15: what of its catalog is the same in every database. Everything is taken; which rows are
 # shown is decided when they are read, by the types, functions and operators that Meridian has (system_catalog/fixed.rs).
 # Usage: scripts/generate/system-catalog.sh "host=127.0.0.1 port=5432 user=root dbname=postgres"   (the superuser is to be named root)
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-out=sql/executor/src/system_catalog/data
+out=sql/system_catalog/src/system_catalog/data
 
 # Fields are separated by tabs, NULL is \N: COPY's text format, read by system_catalog/fixed.rs.
 psql "$1" -qAtX -v ON_ERROR_STOP=1 <<SQL

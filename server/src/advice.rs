@@ -3,10 +3,10 @@
 use std::io::{self, ErrorKind};
 
 use anyhow::{Chain, Error};
+use meridian_client::gateway::explain;
 use meridian_replication::registry::RegistryError;
 use meridian_replication::transport::TransportError;
 use meridian_replication::transport::grpc::GrpcError;
-use meridian_workload::frame::gateway::explain;
 
 /// `None`: the error says it itself, or it depends.
 pub fn after(error: &Error) -> Option<&'static str> {

@@ -8,8 +8,8 @@ use anyhow::{Context, Result, anyhow};
 use bytes::Bytes;
 use clap::{ArgMatches, Args};
 use futures::{SinkExt, StreamExt, TryFutureExt};
+use meridian_client::gateway::{Gateway, explain};
 use meridian_sql::front::script::{ClientCopy, client_copy, whole_statements};
-use meridian_workload::frame::gateway::{Gateway, explain};
 use tokio_postgres::{Client, SimpleQueryMessage};
 
 use crate::advice::unreached;

@@ -1,7 +1,7 @@
 //! Standard workloads over the PostgreSQL wire, against any server: ours, PostgreSQL, others.
 //!
 //! ```text
-//!   frame/gateway   where sessions go; frame/tls: how they are encrypted, in libpq's words; frame/libpq: its files and variables
+//!   frame/gateway   where sessions go; re-exported from `meridian_client`, as frame/libpq and frame/socket are
 //!   frame/connect   sessions, statements prepared once, retries of serialization failures (counted, never hidden)
 //!   frame/pool      connections that users share
 //!   frame/client    one emulated user's loop; what a transaction is says the workload (`User`)

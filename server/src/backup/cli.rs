@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow};
 use futures::TryStreamExt;
-use meridian_workload::frame::gateway::{Gateway, explain};
+use meridian_client::gateway::{Gateway, explain};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, SimpleQueryMessage};
 

@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
 use futures::FutureExt;
+use meridian_client::gateway::Gateway;
 use meridian_sql::ddl::quote;
 use meridian_sql::error::{SqlError, SqlState};
 use meridian_sql::functions::quote_literal;
 use meridian_sql::session::logical_replication::Publisher;
 use meridian_sql::session::logical_replication::pgoutput::{Frame, Lsn, Message};
-use meridian_workload::frame::gateway::Gateway;
 
 use self::client::ReplicationClient;
 use self::json::Formatter;

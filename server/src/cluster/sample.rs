@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Error, Result, anyhow};
 use futures::TryFutureExt;
+use meridian_client::gateway::{Gateway, explain};
 use meridian_sql::functions::quote_ident;
-use meridian_workload::frame::gateway::{Gateway, explain};
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
-use meridian_workload::frame::gateway::explain;
+use meridian_client::gateway::explain;
 use tokio_postgres::Client;
 
 use super::state::{ClusterState, NodeEntry};

@@ -53,7 +53,7 @@ mod workbook;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
-use meridian_workload::frame::gateway::{Gateway, explain};
+use meridian_client::gateway::{Gateway, explain};
 use tokio_postgres::Client;
 
 use options::Reading;

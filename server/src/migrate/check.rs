@@ -1,8 +1,8 @@
 //! What cannot be moved. The schema is tried in a database of its own, so the report is what Meridian answers to each statement.
 
 use anyhow::Result;
+use meridian_client::gateway::explain;
 use meridian_sql::ddl::quote;
-use meridian_workload::frame::gateway::explain;
 
 use super::schema::{Schema, summary};
 use super::{Migration, Side};

@@ -15,8 +15,8 @@ mod schema;
 use std::path::PathBuf;
 
 use anyhow::{Result, anyhow, bail};
+use meridian_client::gateway::{Gateway, explain};
 use meridian_sql::functions::quote_literal;
-use meridian_workload::frame::gateway::{Gateway, explain};
 use tokio_postgres::{Client, SimpleQueryMessage};
 
 use self::schema::Schema;

@@ -4,8 +4,8 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 
 use anyhow::{Context, Result, bail};
+use meridian_client::gateway::explain;
 use meridian_sql::front::script::whole_statements;
-use meridian_workload::frame::gateway::explain;
 use sha2::{Digest, Sha256};
 use tokio_postgres::error::SqlState;
 

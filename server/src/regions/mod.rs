@@ -15,7 +15,7 @@ mod tests;
 use std::io::Write;
 
 use anyhow::{Result, anyhow};
-use meridian_workload::frame::gateway::{Gateway, explain};
+use meridian_client::gateway::{Gateway, explain};
 
 use self::schema::Schema;
 use crate::advice::unreached;

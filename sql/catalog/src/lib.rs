@@ -5,13 +5,18 @@
 //!   deparse        stored expressions as PostgreSQL prints them
 //!   rights         who may do what: access control lists, roles in roles, row security
 //! ```
+//! The other modules hold what several crates above this one share.
 
+pub mod activity;
+pub mod analyze_options;
 pub mod catalog;
 pub mod deparse;
 #[cfg(test)]
 #[path = "../../../storage/src/forms.rs"]
 mod forms;
+pub mod key_description;
 pub mod rights;
+pub mod system_tables;
 
 // Modules of lower crates, so that `crate::` paths reach them.
 use meridian_sql_functions::functions;

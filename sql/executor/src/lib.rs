@@ -1,9 +1,8 @@
-//! The SQL executor, statistics collection and the system tables.
+//! The SQL executor and statistics collection.
 //!
 //! ```text
 //!   exec           plan → batches of rows: operators, DML, scan programs
 //!   statistics     what ANALYZE finds out
-//!   system_catalog pg_catalog and information_schema as virtual tables over the catalog
 //! ```
 
 pub mod exec;
@@ -12,7 +11,6 @@ pub mod exec;
 #[allow(dead_code, reason = "this crate uses only `before`")]
 mod forms;
 pub mod statistics;
-pub mod system_catalog;
 
 // Modules of lower crates, so that `crate::` paths reach them.
 use meridian_sql_catalog::{catalog, deparse, rights};

@@ -2,8 +2,6 @@
 
 pub mod client;
 pub mod connect;
-pub mod gateway;
-pub mod libpq;
 pub mod load;
 pub mod machine;
 pub mod outcome;
@@ -11,12 +9,11 @@ pub mod page;
 pub mod pool;
 pub mod random;
 pub mod run;
-pub mod socket;
 pub mod stats;
 pub(crate) mod tables;
-mod tls;
 
 use gateway::Gateway;
+pub use meridian_client::{gateway, libpq, socket};
 
 /// How to run, whatever the workload.
 #[derive(Clone, Debug)]

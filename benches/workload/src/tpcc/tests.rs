@@ -21,7 +21,7 @@ use crate::mock::{Behaviour, Mock};
 fn paced(mock: &Mock, warehouses: i32, seconds: u64) -> Options {
     let course = Course { ramp: Duration::from_secs(60), duration: Duration::from_secs(seconds), grace: Duration::ZERO, page: None };
     Options {
-        urls: vec![Gateway::of_mock(mock.clone())],
+        urls: vec![gateway_of(mock.clone())],
         warehouses,
         active: (1, warehouses),
         terminals: 10 * warehouses as usize,
@@ -145,7 +145,7 @@ async fn there_are_as_many_connections_as_were_asked_for_however_many_terminals(
 #[tokio::test(start_paused = true)]
 async fn an_order_that_is_rolled_back_does_its_work_first() {
     let mock = Mock::new(Behaviour::default());
-    let mut session = Session::connect(&Gateway::of_mock(mock.clone())).await.unwrap();
+    let mut session = Session::connect(&gateway_of(mock.clone())).await.unwrap();
     session.prepare(&terminal::statements()).await.unwrap();
     let mut rng = ChaCha8Rng::seed_from_u64(1);
     let order = std::iter::repeat_with(|| NewOrder::generate(&mut rng, 1, 1)).find(NewOrder::is_wrong).unwrap();
@@ -190,4 +190,8 @@ fn what_would_give_a_figure_that_means_nothing_is_refused() {
     assert!(refused(|options| options.terminals = 40).contains("20 terminals"));
     assert!(refused(|options| options.active = (2, 2)).contains("there are 2"));
     assert!(refused(|options| options.active = (1, 0)).contains("nothing to run"));
+}
+
+fn gateway_of(mock: Mock) -> Gateway {
+    meridian_client::in_memory("postgresql://root@mock?sslmode=disable".parse().unwrap(), std::sync::Arc::new(move || mock.dial()))
 }

@@ -11,6 +11,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::FutureExt as _;
 use meridian_clock::Rng;
+pub use meridian_sql_catalog::system_tables::SystemTables;
 use meridian_storage::{Key, Span};
 use meridian_txn::api::{Expect, Get, Got, Kv, KvError, KvTxn, LockWait, Page, Scan};
 use rustc_hash::FxHashMap;
@@ -26,7 +27,6 @@ use super::memory::MemoryBudget;
 use super::monitor::{SessionMonitor, reading};
 use super::relational::cte::CteBuffer;
 use super::relational::lock_rows::Pace;
-use super::relational::system_scan::Asked;
 use super::routine::{Borrowed, Returned, RoutineCall};
 use super::scan::bound::Bound;
 use super::sequence::Sequences;
@@ -47,24 +47,6 @@ use crate::types::Datum;
 const LIGHT_BYTES: usize = 256 << 10;
 /// The same in rows, where they come as they are.
 const LIGHT_ROWS: usize = 4096;
-
-/// `pg_catalog` and `information_schema` as the executor sees them: implemented by `system_catalog`.
-#[async_trait]
-pub trait SystemTables: Send + Sync {
-    /// The rows of a system table that are `asked` for, at least, with all its columns in order.
-    async fn rows(
-        &self,
-        table: &'static str,
-        asked: &[Asked],
-        catalog: &Arc<CatalogSnapshot>,
-        session: &SessionView,
-    ) -> Result<Vec<Vec<Datum>>>;
-
-    /// Appends to such rows the columns that only PostgreSQL 18 has ([`crate::catalog::system_18`]).
-    fn add_columns_of_18(&self, table: &str, _rows: &mut [Vec<Datum>], _: &Arc<CatalogSnapshot>, _: &SessionView) -> Result<()> {
-        Err(crate::error::SqlError::unsupported(format!("{table} of PostgreSQL 18")))
-    }
-}
 
 /// Functions with a body of `FunctionBody::Executor` that are not sequences: implemented by the session.
 #[async_trait]

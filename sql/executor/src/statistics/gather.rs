@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use meridian_clock::Rng;
+pub use meridian_sql_catalog::analyze_options::distinct_option;
 use meridian_storage::{Span, Version};
 use meridian_txn::api::{Kv, KvTxn};
 
@@ -170,11 +171,6 @@ fn elements(object: &StatisticsObject, table: &TableDescriptor, expressions: &dy
     let expression = |text: &String| expressions.statistics_expression(table, text).ok().filter(|expr| !crate::plan::walk::suspends(expr));
     let elements: Vec<Expr> = object.columns.iter().map(column).chain(object.expressions.iter().map(expression)).collect::<Option<_>>()?;
     (1..=ElementSet::BITS as usize).contains(&elements.len()).then_some(elements)
-}
-
-/// The option of a column that replaces the estimate of its different values. The rows of a partitioned table are those of its partitions.
-pub fn distinct_option(relation: &RelationDescriptor) -> &'static str {
-    if relation.partitioned.is_some() { "n_distinct_inherited" } else { "n_distinct" }
 }
 
 /// The number of different values that a column's option declares. A negative option is a share of the rows, and zero declares nothing.

@@ -27,5 +27,4 @@ pub const DEFAULT_TARGET: usize = 100;
 /// A value that takes more bytes than this is counted, and not remembered.
 const WIDE_BYTES: usize = 1024;
 
-/// Parameters that a table may have of its own for ANALYZE by itself.
-pub const OF_ANALYZE: [&str; 3] = ["autovacuum_enabled", "autovacuum_analyze_threshold", "autovacuum_analyze_scale_factor"];
+pub use meridian_sql_catalog::analyze_options::OF_ANALYZE;

@@ -18,6 +18,8 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+pub(super) use meridian_sql_ddl::Change;
+use meridian_sql_ddl::{Altered, CodebookChange};
 use meridian_storage::{Key, Span, Version};
 use meridian_txn::api::{LockMode, ObjectLocks, Queueing, SessionId};
 
@@ -33,20 +35,17 @@ use super::retry::{RetryPoint, forced_conflict, is_conflict};
 use super::run::Commit;
 use super::transaction::BeginOptions;
 use super::upkeep::pin;
-use crate::catalog::descriptor::{IndexState, Oid, RelationDescriptor, StorageOption};
+use crate::catalog::descriptor::{IndexState, Oid, RelationDescriptor};
 use crate::catalog::object_locks;
 use crate::catalog::snapshot::CatalogSnapshot;
-use crate::catalog::store::{CatalogChanges, Descriptor};
+use crate::catalog::store::CatalogChanges;
 use crate::catalog::trigger::TriggerTiming;
 use crate::catalog::uses::{self, Recorder, Uses};
-use crate::catalog::xmin::XminTracking;
-use crate::ddl::regions::Altered;
-use crate::ddl::{CodebookChange, DdlRun, Job, JobError, NamedObjects, VALUES, command_tag, duplicates, pass};
+use crate::ddl::{DdlRun, Job, JobError, NamedObjects, VALUES, command_tag, duplicates, pass};
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::backfill::{Chunk, backfill_chunk, fill, fill_inside, table_span};
 use crate::front::statement::{CreateIndex, ReplicationStatement};
 use crate::front::{AlterAction, ColumnChange, Ddl, NameAction};
-use crate::functions::SessionView;
 use crate::rights::Rights;
 use crate::rights::check::refused;
 use crate::types::{DataType, Datum};
@@ -418,7 +417,7 @@ impl Session {
             Change::Statement(ddl) if !catalog.event_triggers(database).is_empty() => run.named_objects(ddl),
             _ => NamedObjects::default(),
         });
-        let work: BoxFuture<'_, Result<String>> = Box::pin(run.carry_out(change));
+        let work = change.apply(&mut run);
         let outcome = work.await;
         let tag = outcome.inspect_err(|_| before_error.append(&mut run.notices))?;
         let changed = Changed { tag, notices: run.notices, jobs: run.jobs, skipped: run.skipped, before: catalog.clone(), named };
@@ -680,7 +679,11 @@ impl Session {
                 self.transaction().ddl = DdlLocking { tables: Some(LockMode::Share), queueing: Queueing::Online, ..DdlLocking::default() };
                 self.change_catalog(Change::Codebook(*table, change.clone())).await.map(|_| None)
             }
-            Step::Pin(object) => self.change_catalog(Change::Pin(*object, self.env.view.clone())).await.map(|_| None),
+            &Step::Pin(object) => {
+                let session = self.env.view.clone();
+                let change = Change::Pin(Arc::new(move |catalog| pin::pinned_descriptor(catalog, object, &session)));
+                self.change_catalog(change).await.map(|_| None)
+            }
         }
     }
 
@@ -801,90 +804,6 @@ fn in_steps(ddl: &Ddl) -> Option<Vec<Ddl>> {
         actions: actions.to_vec(),
     };
     Some(ordered.chunk_by(|a, b| is_type(a) && is_type(b)).map(step).collect())
-}
-
-impl DdlRun<'_> {
-    async fn carry_out(&mut self, change: Change<'_>) -> Result<String> {
-        match change {
-            Change::Statement(ddl) => {
-                return Box::pin(self.execute(ddl)).await;
-            }
-            Change::Adopt { table, scratch } => {
-                self.adopt(table, scratch)?;
-                Box::pin(self.settle_partitions(table)).await?;
-            }
-            Change::BecomePartition { table, parent } => {
-                let before = self.changes.snapshot().clone();
-                Box::pin(self.become_partition(table, parent)).await?;
-                self.renumber_pinned_columns(&before, table)?;
-            }
-            Change::LeaveTable { partition, copy } => {
-                let before = self.changes.snapshot().clone();
-                self.leave_table(partition, copy)?;
-                self.renumber_pinned_columns(&before, partition)?;
-            }
-            Change::Pin(object, session) => match pin::pinned_descriptor(&Arc::new(self.changes.snapshot().clone()), object, &session) {
-                Some(Descriptor::Relation(relation)) => self.changes.put_relation(*relation),
-                Some(other) => self.changes.put(other),
-                None => {}
-            },
-            Change::TrackXmin { table, initial, writer } => self.track_xmin(table, initial, writer),
-            Change::Publish { table, index } => self.publish_index(table, index),
-            Change::Invalidate { table, index } => self.invalidate_index(table, index),
-            Change::RemoveUnfilled { table, index } => self.remove_unfilled_index(table, index),
-            Change::MarkPadded { table } => Box::pin(self.conform_padded_columns(table)).await?,
-            Change::Codebook(table, change) => Box::pin(self.change_codebook(table, change)).await?,
-            Change::RegionKeys(altered) => self.settle_region_keys(altered)?,
-            Change::StoreOption(relation, option) => self.store_option(relation, option)?,
-            Change::DiscardTemporary => Box::pin(self.discard_temporary_schema()).await?,
-            Change::Discard(relations) => Box::pin(self.discard(&relations)).await?,
-        }
-        Ok(String::new())
-    }
-
-    fn track_xmin(&mut self, table: Oid, initial: u32, writer: Option<u32>) {
-        let Some(relation) = self.changes.snapshot().relations.get(&table).filter(|relation| relation.initial_xmin().is_none()) else {
-            return;
-        };
-        let mut relation = (**relation).clone();
-        relation.xmin_tracking = relation.table().map(|table| XminTracking { storage: table.storage_id, initial, writer });
-        self.changes.put_relation(relation);
-    }
-}
-
-/// What changes the catalog.
-#[derive(Clone)]
-pub(super) enum Change<'a> {
-    /// A statement.
-    Statement(&'a Ddl),
-    /// The end of a rewrite.
-    Adopt { table: Oid, scratch: Oid },
-    /// The end of ATTACH PARTITION.
-    BecomePartition { table: Oid, parent: Oid },
-    /// The end of DETACH PARTITION.
-    LeaveTable { partition: Oid, copy: Oid },
-    /// An index has been filled.
-    Publish { table: Oid, index: u32 },
-    /// An index disagrees with its table.
-    Invalidate { table: Oid, index: u32 },
-    /// Filling an index has failed.
-    RemoveUnfilled { table: Oid, index: u32 },
-    /// A statement has named the `xmin` of a table. `initial`: that of its present rows.
-    TrackXmin { table: Oid, initial: u32, writer: Option<u32> },
-    /// The composite values of a table get the marks of their trailing blanks.
-    MarkPadded { table: Oid },
-    /// A vector index of a table gets other centroids.
-    Codebook(Oid, CodebookChange),
-    /// The end of a statement that has changed these relations.
-    RegionKeys(&'a Altered),
-    /// A relation gets an internal option.
-    StoreOption(Oid, StorageOption),
-    /// All temporary objects go, and what depends on them.
-    DiscardTemporary,
-    /// These go without a word, and what depends on them.
-    Discard(Vec<Oid>),
-    /// Pins the definitions of an earlier release, under these settings.
-    Pin(pin::Object, Arc<SessionView>),
 }
 
 /// One transaction of an online CREATE INDEX, or of a migration.

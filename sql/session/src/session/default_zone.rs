@@ -1,11 +1,11 @@
 //! `ALTER RANGE default CONFIGURE ZONE`. It changes no object of the catalog.
 
+use meridian_sql_ddl::with_variables;
 use meridian_txn::api::{LockStrength, Locking};
 
 use super::Session;
 use super::api::ResultSink;
 use crate::catalog::locality::{Zone, default_zone};
-use crate::ddl::regions::with_variables;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::Ddl;
 use crate::front::statement::{RegionStatement, ZoneChange};

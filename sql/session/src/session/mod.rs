@@ -188,7 +188,7 @@ pub struct Session {
     limits: role_limits::SessionLimits,
     open_changes: Vec<audit::OpenChange>,
     /// While a schema change runs: the relations whose row placement it has to settle.
-    altered: Option<crate::ddl::regions::Altered>,
+    altered: Option<meridian_sql_ddl::Altered>,
     database_spans: stale_reads::DatabaseSpans,
     /// Extended-protocol messages have come since the last Sync.
     in_pipeline: bool,

@@ -16,7 +16,6 @@ mod changed_keys;
 pub mod checks;
 mod conflict;
 pub mod delete;
-pub mod describe;
 pub(crate) mod index_calls;
 pub mod insert;
 pub mod key_changes;
@@ -33,4 +32,5 @@ pub mod writer;
 pub mod written_rows;
 
 pub use describe::{describe_key, unique_violation_of};
+pub use meridian_sql_catalog::key_description as describe;
 pub use writer::TableWriter;

@@ -7,6 +7,8 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+pub use meridian_sql_catalog::system_tables::Asked;
+use meridian_sql_catalog::system_tables::shows_other_roles;
 
 use super::basic::mismatch;
 use crate::catalog::{system, system_18};
@@ -18,15 +20,6 @@ use crate::functions::FunctionDef;
 use crate::plan::expr::{Expr, SubqueryKind};
 use crate::plan::node::{Node, Plan};
 use crate::types::{DataType, Datum};
-
-/// Rows whose column has none of the values are not needed.
-#[derive(Clone, Debug)]
-pub struct Asked {
-    /// Which column of the table.
-    pub column: usize,
-    /// The values.
-    pub values: Arc<[Datum]>,
-}
 
 /// Equalities of names and object identifiers.
 const EQUALITIES: [&str; 5] = ["oideq", "nameeq", "texteq", "nameeqtext", "texteqname"];
@@ -58,7 +51,7 @@ impl Operator for SystemScan {
             for (ordinal, values) in by_filter(filter.as_ref(), cx).await {
                 asked.extend(columns.get(ordinal).map(|column| Asked { column: *column, values: values.into() }));
             }
-            let catalog = match FILTERED_BY_PRIVILEGES.contains(table) || crate::system_catalog::shows_other_roles(table) {
+            let catalog = match FILTERED_BY_PRIVILEGES.contains(table) || shows_other_roles(table) {
                 true => cx.functions.newer_catalog().unwrap_or(&cx.catalog).clone(),
                 false => cx.functions.catalog_to_scan(&cx.catalog),
             };

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use meridian_sql_ddl::has_row_placement;
 use meridian_txn::api::LockMode;
 
 use super::{Change, Changed, Manner, Notices};
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
 use crate::catalog::locality::regional_sequence::{KeyOwners, PARAMETER, wanted_regions};
 use crate::catalog::store::CatalogChanges;
-use crate::ddl::regions::has_row_placement;
 use crate::ddl::{Job, quote};
 use crate::error::{Result, SqlError, SqlState};
 use crate::session::Session;

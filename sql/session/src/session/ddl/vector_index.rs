@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use meridian_sql_ddl::CodebookChange;
 use meridian_txn::api::{KvError, LockMode, LockWait, Queueing, SessionId};
 
 use super::{Change, Job, Step};
@@ -10,7 +11,6 @@ use crate::catalog::descriptor::{IndexDescriptor, Oid};
 use crate::catalog::object_locks;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::vector_index::Codebook;
-use crate::ddl::CodebookChange;
 use crate::error::{Result, SqlError};
 use crate::exec::backfill::train_codebook;
 use crate::session::Session;

@@ -7,7 +7,6 @@
 //! ```
 //! An LSN of this cluster is a commit timestamp. A position `p` means that all transactions below `p` have been consumed.
 
-mod connection_string;
 mod inbound;
 mod outbound;
 pub mod pgoutput;
@@ -15,13 +14,12 @@ pub mod pgoutput;
 use std::sync::Arc;
 
 use meridian_clock::{TaskGroup, Timestamp};
+pub use meridian_sql_ddl::connection_string::without_password;
 use meridian_txn::api::{Kv, KvError, KvTxn, LockMode, LockWait, ObjectLock, ObjectLocks, Queueing, SessionId, TxnOptions};
 
-pub use self::connection_string::without_password;
 pub use self::inbound::{Connector, Publisher, SUBSCRIPTIONS_MAX, TextRow};
 pub(super) use self::inbound::{subscription_fields, subscription_status};
 pub use self::outbound::ChangeStream;
-pub(crate) use self::outbound::check_slot_name;
 pub(super) use self::outbound::{ReplicationConnection, call_function, remove_slots_of, slot_statuses};
 use super::Database;
 use crate::error::Result;

@@ -1,33 +1,9 @@
 //! The messages of PostgreSQL's logical replication: version 1 of `pgoutput` with values as text, and the frames that carry it.
 
-use std::fmt;
-use std::str::FromStr;
-
 use bytes::{Buf, BufMut, Bytes};
+pub use meridian_sql_ddl::subscription_options::Lsn;
 
 use crate::error::{Result, SqlError, SqlState};
-
-/// A position in a stream of changes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Lsn(pub u64);
-
-impl fmt::Display for Lsn {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:X}/{:X}", self.0 >> 32, self.0 as u32)
-    }
-}
-
-impl FromStr for Lsn {
-    type Err = SqlError;
-
-    fn from_str(text: &str) -> Result<Self> {
-        let half = |digits: &str| u32::from_str_radix(digits, 16).ok().map(u64::from);
-        let found = text.split_once('/').and_then(|(high, low)| Some(Lsn(half(high)? << 32 | half(low)?)));
-        found.ok_or_else(|| {
-            SqlError::new(SqlState::INVALID_TEXT_REPRESENTATION, format!("invalid input syntax for type pg_lsn: \"{text}\""))
-        })
-    }
-}
 
 /// A value of a row.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

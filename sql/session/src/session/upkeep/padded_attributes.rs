@@ -6,10 +6,11 @@
 use std::pin::pin;
 use std::sync::Arc;
 
+use meridian_sql_ddl::padded_columns;
+
 use super::upgrade::open_session;
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
 use crate::catalog::snapshot::CatalogSnapshot;
-use crate::ddl::padded_columns;
 use crate::error::Result;
 use crate::session::Database;
 use crate::system_catalog::Lookup;

@@ -7,13 +7,14 @@
 use std::pin::pin;
 use std::sync::Arc;
 
+use meridian_sql_ddl::{condition_of_policy, query_of_policy};
+
 use super::upgrade::open_session;
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
 use crate::catalog::pinned::{Definition, each_definition};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::store::Descriptor;
 use crate::catalog::types::{TypeDescriptor, TypeKind};
-use crate::ddl::{condition_of_policy, query_of_policy};
 use crate::error::{Result, SqlError};
 use crate::front::{parse_expression, parse_one};
 use crate::functions::SessionView;

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use meridian_sql_ddl::{ttl_schedule, ttl_search_path};
 use meridian_storage::Key;
 use meridian_txn::api::{KvError, LockMode, LockWait, ObjectLock, Queueing, SessionId};
 use tokio::sync::Notify;
@@ -19,7 +20,7 @@ use super::text_rows::TextRows;
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
 use crate::catalog::row_ttl::RowTtl;
 use crate::catalog::snapshot::CatalogSnapshot;
-use crate::ddl::{quote, row_ttl};
+use crate::ddl::quote;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::quote_literal;
 use crate::session::api::{ROW_TTL_PIDS, background_pid};
@@ -78,7 +79,7 @@ impl Schedules {
 
 fn next_time(schedule: &str, after: i64) -> Option<i64> {
     let after = chrono::DateTime::from_timestamp(after, 0)?;
-    Some(row_ttl::schedule(schedule).ok()?.find_next_occurrence(&after, false).ok()?.timestamp())
+    Some(ttl_schedule(schedule).ok()?.find_next_occurrence(&after, false).ok()?.timestamp())
 }
 
 /// Runs a table's job unless another node does. Returns `slot`.
@@ -106,7 +107,7 @@ async fn expire_rows(database: &Arc<Database>, table: Oid, pid: i32) -> Result<(
     else {
         return Ok(());
     };
-    let path: Vec<String> = row_ttl::search_path(&catalog, relation).iter().map(|schema| quote(schema)).collect();
+    let path: Vec<String> = ttl_search_path(&catalog, relation).iter().map(|schema| quote(schema)).collect();
     let settings = [
         ("application_name", "row TTL"),
         ("search_path", &path.join(", ")),

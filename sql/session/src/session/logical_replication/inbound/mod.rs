@@ -24,8 +24,7 @@ pub use self::publisher::{Connector, Publisher, TextRow};
 pub(in crate::session) use self::statements::{subscription_fields, subscription_status};
 pub(super) use self::worker::supervise;
 
-/// The subscriptions of a cluster: `max_logical_replication_workers`.
-pub const SUBSCRIPTIONS_MAX: usize = 32;
+pub use meridian_sql_ddl::subscription_options::SUBSCRIPTIONS_MAX;
 
 /// The object that a subscription's worker locks.
 fn lock_name(subscription: u32) -> Vec<u8> {

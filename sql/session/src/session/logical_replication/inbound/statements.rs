@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use meridian_sql_ddl::RemoteWork;
 use meridian_txn::api::Kv;
 
 use super::super::{claims, reader};
@@ -10,7 +11,7 @@ use super::publisher::{self, Publisher, local_table, remote_tables};
 use crate::catalog::descriptor::Oid;
 use crate::catalog::replication::state::{self, Failures, Position, SubscriptionStatus, Tables};
 use crate::catalog::replication::{Definitions, Subscription};
-use crate::ddl::{RemoteWork, quote};
+use crate::ddl::quote;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::SubscriptionChange;
 use crate::rights::check::refused;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use meridian_clock::Timestamp;
+use meridian_sql_ddl::boolean_option;
 use meridian_txn::api::{KvTxn, LockWait};
 
 use super::super::pgoutput::Lsn;
@@ -15,7 +16,6 @@ use super::stream::ChangeStream;
 use super::syntax::{self, Command, Options};
 use crate::catalog::descriptor::RoleDescriptor;
 use crate::catalog::replication::Definitions;
-use crate::ddl::boolean_option;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::snapshot;
 use crate::rights::check::refused;

@@ -34,7 +34,6 @@ mod window;
 mod writer_checks;
 
 pub(in crate::session) use self::commands::ReplicationConnection;
-pub(crate) use self::slots::check_slot_name;
 pub(super) use self::slots::protect_slots;
 pub(in crate::session) use self::slots::{call_function, remove_slots_of, slot_statuses};
 pub use self::stream::ChangeStream;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_clock::Timestamp;
+pub(super) use meridian_sql_ddl::subscription_options::check_slot_name;
 use meridian_txn::api::{Kv, KvError, KvTxn, LockWait, ObjectLocks};
 
 use super::super::{claim, claims, reader};
@@ -31,15 +32,6 @@ pub(super) fn consumed_at(position: u64) -> Timestamp {
 /// The position of a consumer that has everything up to `at`.
 pub(super) fn position_after(at: Timestamp) -> u64 {
     at.as_raw().saturating_add(1)
-}
-
-/// `42602` unless PostgreSQL allows the name.
-pub(crate) fn check_slot_name(name: &str) -> Result<()> {
-    if (1..64).contains(&name.len()) && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_')) {
-        return Ok(());
-    }
-    let hint = "Replication slot names may only contain up to 63 lower case letters, numbers, and the underscore character.";
-    Err(SqlError::new(SqlState::INVALID_NAME, format!("replication slot name \"{name}\" is invalid")).hint(hint))
 }
 
 pub(super) fn check_plugin(plugin: &str) -> Result<()> {
