@@ -95,3 +95,7 @@ create function bad() returns void begin atomic insert into base (nothing) value
 create function bad() returns void begin atomic create table t (); end;
 create function steady() returns void stable begin atomic delete from base; end;
 select steady();
+-- A later overload does not change what a body calls.
+create function before_overload(n int) returns text language sql begin atomic select 1; select sqrt(n)::text; end;
+create function sqrt(int) returns float8 language sql return -1;
+select before_overload(4), sqrt(4);

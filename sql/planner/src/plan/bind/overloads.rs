@@ -108,7 +108,7 @@ impl Binder<'_> {
             let routine = found.ok_or_else(missing)?.clone();
             return Ok(Some(Candidates { name: routine.name.clone(), routines: vec![(0, routine)], includes_built_in: false }));
         }
-        if !self.finds_routines || self.view_depth > 0 {
+        if !self.is_client_text() {
             return Ok(None);
         }
         let parts = idents(name);
