@@ -157,7 +157,7 @@ fn parameters_that_cannot_work_are_refused() {
             ("alter table t set (ttl_delete_batch_size = 0)", "22023"),
             ("alter table t set (ttl = off)", "22023"),
             ("alter table t drop column until", "42703"),
-            ("alter table t rename until to ends", "42703"),
+            ("alter table t set (ttl_expiration_expression = '(select now())')", "0A000"),
             ("alter table t alter until type timestamp", "42804"),
             ("create table u (id int primary key) with (ttl_pause = true)", "22023"),
             ("create table u (id int primary key, at date) with (ttl_expiration_expression = 'at')", "42804"),
@@ -205,5 +205,60 @@ fn an_update_renews_a_row_although_the_default_was_dropped() {
             .await;
         client.all("alter table t alter crdb_internal_expiration drop default; update t set n = 1").await;
         assert_eq!(column(&mut client, "select crdb_internal_expiration > now() + '23 hours' from t").await, ["t"]);
+    });
+}
+
+#[test]
+fn rows_expire_beside_row_security_triggers_and_unreadable_values() {
+    let cases = [
+        ("alter table t set (ttl_expiration_expression = $$ends::timestamptz + interval '90 days'$$)", "t", "2"),
+        ("alter table t owner to app, enable row level security, force row level security; create policy p on t using (false)", "t", "2"),
+        (
+            "create trigger a before delete on t for each row execute function note(); create schema s; alter table t set schema s",
+            "s.t",
+            "2",
+        ),
+        ("update t set ends = 'never' where id in (1, 120)", "t", "1,2,120"),
+    ];
+    simulated(async move {
+        for (change, table, left) in cases {
+            let (_gateways, mut client) = cluster(1).await;
+            let with = format!("with (ttl_expiration_expression = 'ends::timestamptz', {EACH_MINUTE})");
+            let body = "begin insert into audit values (old.id); return old; end";
+            client.run(&format!("create function note() returns trigger language plpgsql as $$ {body} $$")).await.unwrap();
+            client
+                .all(&format!("create role app; create table audit (id int); begin; create table t (id int primary key, ends text) {with}"))
+                .await;
+            client.all("insert into t select g, case g when 2 then 'infinity' else '1960-01-01' end from generate_series(1, 250) g").await;
+            client.all(&format!("{change}; commit")).await;
+            sleep(2 * MINUTE).await;
+            assert_eq!(column(&mut client, &format!("select id from {table} order by id")).await.join(","), left, "{change}");
+        }
+    });
+}
+
+#[test]
+fn the_expression_keeps_its_meaning_when_names_change() {
+    simulated(async {
+        let (_gateways, mut client) = cluster(1).await;
+        client.all("create schema s; create type tier as enum ('free', 'paid')").await;
+        client.all("create function grace() returns interval return interval '1 day'").await;
+        let expression = "case when plan = 'free' then to_timestamp(at) + grace() end";
+        let with = format!("with (ttl_expiration_expression = $${expression}$$, {EACH_MINUTE})");
+        client.all(&format!("create table s.t (id int, plan tier, at int, primary key (plan, id)) {with}")).await;
+        client.all("alter function grace rename to delay; alter table s.t rename at to since").await;
+        client.all("alter type tier rename value 'free' to 'trial'; alter type tier rename value 'paid' to 'free'").await;
+        client.all("create function s.to_timestamp(int) returns timestamptz return timestamptz '-infinity'").await;
+        client.all("insert into s.t values (1, 'trial', -999999), (2, 'free', -999999), (3, 'trial', 2147483647)").await;
+        sleep(2 * MINUTE).await;
+        assert_eq!(column(&mut client, "select id from s.t order by id").await, ["2", "3"]);
+
+        let options = "select coalesce(array_to_string(reloptions, ' '), '') from pg_class where oid = 's.t'::regclass";
+        client.all("set search_path = ''").await;
+        let shown = column(&mut client, options).await.concat();
+        assert!(["'trial'::public.tier", "since", "public.delay()"].iter().all(|part| shown.contains(part)), "{shown}");
+        assert_eq!(client.run("drop function public.delay").await.unwrap_err().code.as_str(), "2BP01");
+        client.all("drop function public.delay cascade").await;
+        assert_eq!(column(&mut client, options).await, [""]);
     });
 }

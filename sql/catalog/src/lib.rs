@@ -17,6 +17,7 @@ mod forms;
 pub mod key_description;
 pub mod rights;
 pub mod system_tables;
+pub mod ttl_expression;
 
 // Modules of lower crates, so that `crate::` paths reach them.
 use meridian_sql_functions::functions;

@@ -12,7 +12,7 @@ pub mod manual;
 pub mod session;
 
 // Modules of lower crates, so that `crate::` paths reach them.
-use meridian_sql_catalog::{catalog, rights};
+use meridian_sql_catalog::{catalog, rights, ttl_expression};
 use meridian_sql_ddl::ddl;
 use meridian_sql_executor::{exec, statistics};
 use meridian_sql_functions::functions;

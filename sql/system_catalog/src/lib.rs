@@ -3,7 +3,7 @@
 pub mod system_catalog;
 
 // Modules of lower crates, so that `crate::` paths reach them.
-use meridian_sql_catalog::{activity, catalog, deparse, key_description, rights, system_tables};
+use meridian_sql_catalog::{activity, catalog, deparse, key_description, rights, system_tables, ttl_expression};
 use meridian_sql_functions::functions;
 use meridian_sql_planner::plan;
 use meridian_sql_syntax::{front, grammar};

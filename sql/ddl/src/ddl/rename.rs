@@ -177,6 +177,7 @@ impl DdlRun<'_> {
             });
             outcome?;
         }
+        super::row_ttl::rename_in_expiration(&mut relation, old, new)?;
         self.changes.put_relation(relation);
         self.rename_in_policies(id, renamed, old, new)?;
         self.rename_in_triggers(id, old, new)?;

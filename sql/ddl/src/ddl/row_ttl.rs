@@ -4,13 +4,16 @@ use std::collections::{BTreeSet, VecDeque};
 
 use croner::Cron;
 
-use super::DdlRun;
+use super::rename::with_column_renamed;
+use super::{DdlRun, QueryShape};
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
+use crate::catalog::pinned::user_objects::PINNED_BODY;
 use crate::catalog::row_ttl::{self, COLUMN, ENABLED, EXPIRE_AFTER, EXPRESSION, RowTtl, SCHEDULE, SINCE, is_parameter, parameter};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{Ddl, Statement};
-use crate::front::{parse_expression, parse_one};
+use crate::front::{parse_expression, parse_in_routine, parse_one};
+use crate::ttl_expression;
 use crate::types::{DataType, NO_TYPMOD};
 
 fn invalid(message: String) -> SqlError {
@@ -24,11 +27,6 @@ fn has_parameters(relation: &RelationDescriptor) -> bool {
 /// Reads a cron expression.
 pub fn schedule(text: &str) -> Result<Cron> {
     text.parse().map_err(|error| invalid(format!("invalid value for parameter \"{SCHEDULE}\": {error}")))
-}
-
-/// The schemas in which a table's expiration expression finds functions and types.
-pub fn search_path(catalog: &CatalogSnapshot, relation: &RelationDescriptor) -> Vec<String> {
-    catalog.schemas.get(&relation.schema).map(|schema| schema.name.clone()).into_iter().collect()
 }
 
 impl DdlRun<'_> {
@@ -46,7 +44,7 @@ impl DdlRun<'_> {
                 Box::pin(self.change_expiration_column(&relation)).await?;
                 Box::pin(self.restore_intervals_of_children(&relation)).await?;
             }
-            self.check_expiration(&self.current(id)?)?;
+            self.settle_expiration(id)?;
         }
         Ok(())
     }
@@ -101,27 +99,75 @@ impl DdlRun<'_> {
         self.settle_partitions(relation.id).await
     }
 
-    /// The expression must be valid after every change of the table, so its columns can be neither dropped nor renamed.
-    fn check_expiration(&self, relation: &RelationDescriptor) -> Result<()> {
-        let of_interval = parameter(relation, EXPIRE_AFTER).map(|_| (EXPIRE_AFTER, COLUMN));
-        for (name, text) in parameter(relation, EXPRESSION).map(|text| (EXPRESSION, text)).into_iter().chain(of_interval) {
-            let analyzer = self.analyzer.within(&search_path(self.catalog(), relation));
-            let checked = parse_expression(text).and_then(|(_, expr)| {
-                analyzer.expression(self.catalog(), Some(relation), &expr, DataType::TIMESTAMPTZ, NO_TYPMOD, "check constraint")?;
-                let query = parse_one(&format!("SELECT ({text}\n) FROM {}", self.qualified(relation)))?;
-                let shape = query.map(|query| analyzer.query(self.catalog(), &query)).transpose()?;
-                // A conversion would depend on the time zone of the job.
-                match shape.iter().flat_map(|shape| &shape.columns).all(|(_, ty, _)| ty.base() == DataType::TIMESTAMPTZ) {
-                    true => Ok(()),
-                    false => {
-                        Err(SqlError::new(SqlState::DATATYPE_MISMATCH, "the expiration of a row must be of type timestamp with time zone"))
-                    }
-                }
-            });
-            checked.map_err(|error| without_position(error).detail(format!("Parameter \"{name}\" needs a timestamptz from: {text}")))?;
+    /// Pins a new expression. A pinned one must stay valid after every change of its table.
+    fn settle_expiration(&mut self, id: Oid) -> Result<()> {
+        let mut relation = self.current(id)?;
+        let explain = |name: &str, text: &str, error: SqlError| {
+            without_position(error).detail(format!("Parameter \"{name}\" needs a timestamptz from: {text}"))
+        };
+        if parameter(&relation, EXPIRE_AFTER).is_some() {
+            self.pin_expiration(&relation, COLUMN).map_err(|error| explain(EXPIRE_AFTER, COLUMN, error))?;
         }
+        match (parameter(&relation, EXPRESSION), ttl_expression::pinned(&relation)) {
+            (None, None) => return Ok(()),
+            (Some(text), Some(pinned)) => {
+                return self.check_expiration(&relation, pinned).map_err(|error| explain(EXPRESSION, text, error));
+            }
+            (None, Some(_)) => relation.options.retain(|(name, _)| name != ttl_expression::OPTION),
+            (Some(text), None) => {
+                let pinned = self.pin_expiration(&relation, text).map_err(|error| explain(EXPRESSION, text, error))?;
+                if !self.catalog().forms.allows(ttl_expression::SINCE) {
+                    return Ok(());
+                }
+                relation.options.push((ttl_expression::OPTION.to_owned(), pinned));
+            }
+        }
+        self.changes.put_relation(relation);
         Ok(())
     }
+
+    /// Binds a user's text. Names are looked up in the table's schema first, and only there while the job will bind them again.
+    fn pin_expiration(&self, relation: &RelationDescriptor, text: &str) -> Result<String> {
+        let further = self.search_path.iter().filter(|_| self.catalog().forms.allows(ttl_expression::SINCE));
+        let path: Vec<String> = ["pg_catalog".to_owned(), self.schema_name(relation.schema)].into_iter().chain(further.cloned()).collect();
+        let (analyzer, (_, expr)) = (self.analyzer.within(&path), parse_expression(text)?);
+        // As a user's query, it may name only what that user may name.
+        let queries = parse_in_routine(&format!("SELECT ({text}\n) FROM {}", self.qualified(relation)))?;
+        let pinned = analyzer.expression(self.catalog(), Some(relation), &expr, DataType::TIMESTAMPTZ, NO_TYPMOD, "USING")?;
+        for query in queries {
+            require_timestamptz(&analyzer.query(self.catalog(), &query)?)?;
+        }
+        Ok(pinned)
+    }
+
+    fn check_expiration(&self, relation: &RelationDescriptor, pinned: &str) -> Result<()> {
+        let query = parse_one(&format!("{PINNED_BODY}SELECT ({pinned}) FROM {}", self.qualified(relation)))?;
+        query.iter().try_for_each(|query| require_timestamptz(&self.analyzer.query(self.catalog(), query)?))
+    }
+
+    /// Removes all parameters. If only the expression went, `ttl_expire_after` would begin to delete rows.
+    pub(super) fn remove_row_ttl(&mut self, id: Oid) {
+        if let Some(mut relation) = self.catalog().relations.get(&id).map(|relation| (**relation).clone()) {
+            relation.options.retain(|(name, _)| !is_parameter(name) && name != ttl_expression::OPTION);
+            self.changes.put_relation(relation);
+        }
+    }
+}
+
+/// A conversion would depend on the time zone of the job.
+fn require_timestamptz(shape: &QueryShape) -> Result<()> {
+    match shape.columns.iter().all(|(_, ty, _)| ty.base() == DataType::TIMESTAMPTZ) {
+        true => Ok(()),
+        false => Err(SqlError::new(SqlState::DATATYPE_MISMATCH, "the expiration of a row must be of type timestamp with time zone")),
+    }
+}
+
+/// Applies the new name of a column to both forms of the expression.
+pub(super) fn rename_in_expiration(relation: &mut RelationDescriptor, old: &str, new: &str) -> Result<()> {
+    for (_, text) in relation.options.iter_mut().filter(|(name, _)| name == EXPRESSION || name == ttl_expression::OPTION) {
+        *text = with_column_renamed(text, old, new)?;
+    }
+    Ok(())
 }
 
 /// The position of an error is in text that the client has not sent.

@@ -136,7 +136,7 @@ impl Session {
             // A call restores these when it returns.
             blocks: _, routines: _,
             // They hold for all tries of a statement.
-            statement_micros: _, database: _, connected: _, former: _, snapshot_time: _, pid: _, several_statements: _, told: _,
+            statement_micros: _, database: _, connected: _, former: _, ttl_table: _, snapshot_time: _, pid: _, several_statements: _, told: _,
         } = env;
         Checkpoint {
             transaction,

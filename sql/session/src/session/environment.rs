@@ -62,6 +62,8 @@ pub struct Environment {
     pub(super) connected: Oid,
     /// An earlier database of the same name, while a transaction in the past reads it.
     pub(super) former: Option<Oid>,
+    /// The table, if this is the session of a row TTL job.
+    pub(super) ttl_table: Option<Oid>,
     /// The last snapshot that `SET TRANSACTION SNAPSHOT` was given as a time.
     pub(super) snapshot_time: Option<meridian_clock::Timestamp>,
     pub(super) pid: i32,
@@ -110,6 +112,7 @@ impl Environment {
             database: start.database.clone(),
             connected: database,
             former: None,
+            ttl_table: None,
             snapshot_time: None,
             pid,
             blocks: 0,
@@ -137,6 +140,7 @@ impl Environment {
             None => self.view.settings.clone(),
         };
         self.settings.bring_up_to_date(&mut view.settings, &mut self.viewed);
+        view.settings.extend(self.ttl_table.map(|table| (crate::ttl_expression::JOB_SETTING.to_owned(), table.to_string())));
         self.role = self.settings.identity().current().id;
         self.functions.role = self.role;
         self.functions.settings.lock().clone_from(&self.settings);
@@ -147,7 +151,7 @@ impl Environment {
             }
         }
         self.plan_environment = Arc::from(format!(
-            "{}\0{}\0{}\0{}\0{:?}\0{}\0{}\0{}\0{}\0{}\0{}\0{}\0{:?}",
+            "{}\0{}\0{}\0{}\0{:?}\0{}\0{}\0{}\0{}\0{}\0{}\0{}\0{:?}\0{}",
             view.database,
             self.former.unwrap_or(self.connected),
             self.role,
@@ -160,7 +164,8 @@ impl Environment {
             view.bytea_escape,
             self.settings.get("row_security").unwrap_or_default(),
             view.settings.get("enable_indexscan").map_or("on", String::as_str),
-            view.release()
+            view.release(),
+            self.ttl_table.unwrap_or(0)
         ));
         self.types.set_release(view.release());
         self.view = Arc::new(view);

@@ -92,6 +92,9 @@ impl Session {
 
     async fn run_text(&mut self, sql: &str, sink: &mut dyn ResultSink) -> Result<()> {
         enter_for_bytes(sql.len(), &self.cancel).await;
+        if self.env.ttl_table.is_some() && sql.starts_with(crate::catalog::pinned::user_objects::PINNED_BODY) {
+            return Box::pin(self.run_statements(&front::parse(sql)?, sink)).await;
+        }
         let (template, known) = self.db.plans.templates.find(sql, &self.env.plan_environment);
         let by_template = match (&template, &known) {
             (Some(template), Found::Plan(plan)) => pin!(self.run_template(template, plan, sink)).await?,

@@ -1,18 +1,21 @@
 //! Relations: `pg_class`, `pg_index`, `pg_sequence`, and the views over them.
 
+use std::borrow::Cow;
+
 use super::Cx;
 use super::cells::{Row, array, row, vector};
 use super::definitions::{index_definition, stored_query, view_definition};
 use super::extras::SequenceInfo;
 use super::operator_classes::{class_oid, default_class};
 use super::toast;
-use super::view::{shown_columns, shown_indexes};
+use super::view::{View, shown_columns, shown_indexes};
 use crate::catalog::advice::ReplicaIdentity;
-use crate::catalog::collation;
 use crate::catalog::descriptor::*;
 use crate::catalog::locality::parameters::is_internal;
+use crate::catalog::{collation, row_ttl};
 use crate::error::Result;
 use crate::rights::{AclItem, Privileges, RowSecurity};
+use crate::ttl_expression;
 use crate::types::{DataType, Datum};
 
 /// Access method `heap`.
@@ -111,6 +114,19 @@ impl Default for ClassRow<'_> {
 /// The OID of an index's access method.
 fn method_oid(index: &IndexDescriptor) -> Oid {
     super::extension_classes::method_oid(index.method.as_deref().unwrap_or("btree"))
+}
+
+/// The options of a relation. Its TTL expression names users' objects so that the reader's search path finds them.
+pub(super) fn with_present_names<'r>(view: &View, relation: &'r RelationDescriptor) -> Cow<'r, [StorageOption]> {
+    let mut options = Cow::Borrowed(&relation.options[..]);
+    if let Some((pinned, table)) =
+        ttl_expression::pinned(relation).filter(|text| ttl_expression::uses_user_objects(text)).zip(relation.table())
+    {
+        for (_, text) in options.to_mut().iter_mut().filter(|(name, _)| name == row_ttl::EXPRESSION) {
+            *text = view.print(&table.columns, true, |printer| printer.expression(pinned));
+        }
+    }
+    options
 }
 
 /// `{fillfactor=70,…}`
@@ -313,7 +329,7 @@ fn relation_row<'a>(cx: &Cx<'_>, relation: &'a RelationDescriptor) -> ClassRow<'
         of_type: relation.of_type.unwrap_or(0),
         persistence: persistence(cx, relation),
         populated: relation.materialized.as_ref().is_none_or(|m| m.populated),
-        options: options(&relation.options),
+        options: options(&with_present_names(&cx.view, relation)),
         acl: cx.view.relation_acl(relation),
         row_security: relation.row_security,
         divided: relation.partitioned.as_ref().is_some_and(|p| !p.division.parts.is_empty()) || !relation.heirs.is_empty(),

@@ -114,7 +114,8 @@ fn create_table(view: &View, stored: &RelationDescriptor, table: &TableDescripto
     if let Some(key) = view.partition_key(stored.id) {
         text += &format!(" PARTITION BY {key}");
     }
-    let shown = stored.options.iter().filter(|(name, _)| !crate::catalog::locality::parameters::is_internal(name));
+    let options = super::classes::with_present_names(view, stored);
+    let shown = options.iter().filter(|(name, _)| !crate::catalog::locality::parameters::is_internal(name));
     let options: Vec<String> = shown.map(|(name, value)| format!("{name} = {}", quote_literal(value))).collect();
     if !options.is_empty() {
         text += &format!(" WITH ({})", options.join(", "));

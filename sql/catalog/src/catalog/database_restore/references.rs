@@ -134,7 +134,7 @@ impl References<'_> {
         let RelationDescriptor {
             id, database, schema, owner, kind, of_type, materialized, partitioned, partition, grants, policies, triggers, set_on_delete,
             key_options, check_options, statistics, parents, heirs, private_checks, locality, replica_identity, xmin_tracking,
-            name: _, version: _, comment: _, unlogged: _, lockable: _, options: _, column_order: _, within: _, row_security: _, zone: _,
+            options, name: _, version: _, comment: _, unlogged: _, lockable: _, column_order: _, within: _, row_security: _, zone: _,
             on_commit: _,
         } = relation;
         self.oids(Class::Database, [database]);
@@ -164,6 +164,7 @@ impl References<'_> {
         partition.iter_mut().for_each(|of| self.partition(of));
         partitioned.iter_mut().try_for_each(|partitioned| self.division(&mut partitioned.division))?;
         policies.iter_mut().try_for_each(|policy| self.policy(policy))?;
+        self.definitions(crate::ttl_expression::pinned_mut(options))?;
         self.triggers(triggers)?;
         self.relation_kind(kind)
     }

@@ -2,6 +2,7 @@
 
 use crate::catalog::descriptor::{ColumnDescriptor, RelationDescriptor, RelationKind};
 use crate::catalog::partition::each_part;
+use crate::ttl_expression;
 use crate::types::DataType;
 
 /// What a stored text defines.
@@ -13,7 +14,7 @@ pub enum Definition {
     Default(DataType, i32),
     /// A generated column with this type and modifier.
     Generated(DataType, i32),
-    /// An expression in an index, in a partition key or in extended statistics.
+    /// An expression in an index, in a partition key, in extended statistics or of row TTL.
     Key,
     /// A check, or the predicate of an index.
     Condition,
@@ -49,6 +50,7 @@ pub fn each_definition(relation: &mut RelationDescriptor, visit: &mut dyn FnMut(
         });
     }
     relation.statistics.iter_mut().flat_map(|object| &mut object.expressions).for_each(|text| visit(Definition::Key, text));
+    ttl_expression::pinned_mut(&mut relation.options).into_iter().for_each(|text| visit(Definition::Key, text));
     for (at, policy) in relation.policies.iter_mut().enumerate() {
         policy.using.iter_mut().chain(&mut policy.check).for_each(|text| visit(Definition::Policy(at), text));
     }

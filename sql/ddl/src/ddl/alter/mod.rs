@@ -390,6 +390,9 @@ impl DdlRun<'_> {
             RelationKind::View(_) if relation.partition.is_none() => super::view::view_options(with)?,
             _ => self.storage_options(with, None)?,
         };
+        if options.iter().any(|(name, _)| name == row_ttl::EXPRESSION) {
+            relation.options.retain(|(name, _)| name != crate::ttl_expression::OPTION);
+        }
         set_options(&mut relation.options, options);
         Box::pin(self.store_parameters(relation)).await
     }

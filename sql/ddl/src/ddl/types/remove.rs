@@ -39,6 +39,7 @@ enum Part {
     /// A table's foreign key, which goes with the column that it refers to.
     Key(Oid, Oid),
     Policy(Oid, String),
+    RowTtl(Oid),
     /// A relation's trigger.
     Trigger(Oid, Oid),
     EventTrigger(Oid),
@@ -62,6 +63,7 @@ impl Part {
             | Part::View(id)
             | Part::Key(id, _)
             | Part::Trigger(id, _)
+            | Part::RowTtl(id)
             | Part::Policy(id, _) => Some(*id),
             Part::EventTrigger(_) => None,
             Part::Type(_) | Part::Attribute(..) | Part::DomainCheck(..) | Part::Routine(_) | Part::UserObject(_) | Part::Removed => None,
@@ -343,6 +345,9 @@ impl DdlRun<'_> {
             for policy in relation.policies.iter().filter(|policy| policy.using.iter().chain(&policy.check).any(|text| mentions(text))) {
                 add((policy.id, 0, 0), format!("policy {} on table {}", policy.name, shown()), Part::Policy(id, policy.name.clone()));
             }
+            if crate::ttl_expression::pinned(relation).is_some_and(mentions) {
+                add((id, 4, 0), format!("row TTL of table {}", shown()), Part::RowTtl(id));
+            }
             for trigger in relation.triggers.list.iter().filter(|trigger| trigger.parent.is_none() && trigger.mentions(mentions)) {
                 add((trigger.id, 0, 0), self.trigger_shown(relation, &trigger.name), Part::Trigger(id, trigger.id));
             }
@@ -466,6 +471,10 @@ impl DdlRun<'_> {
             Part::Column(table, name) => {
                 self.refuse_region_column(table, &name)?;
                 self.orphans.push((table, name));
+                Ok(())
+            }
+            Part::RowTtl(table) => {
+                self.remove_row_ttl(table);
                 Ok(())
             }
             Part::UserObject(id) => {

@@ -3,6 +3,7 @@
 //! Rows that a role may not see are left out right above the table, behind a barrier ([`Rel::guarded`]). Rows that it may not write are refused on their way to the table: a
 //! condition stands above what gives them, with a call that fails behind it.
 
+use meridian_sql_catalog::ttl_expression::JOB_SETTING;
 use sqlparser::tokenizer::Span;
 
 use super::Binder;
@@ -100,6 +101,10 @@ impl<'a> Binder<'a> {
     pub(super) fn is_secured(&self, relation: &RelationDescriptor) -> Result<bool> {
         // A query that is only to be stored looks at no rows.
         if !relation.row_security.enabled || self.recording.is_some() || self.options.is_stored {
+            return Ok(false);
+        }
+        let is_ttl_job = self.cx.session.settings.get(JOB_SETTING).is_some_and(|table| table.parse() == Ok(relation.id));
+        if is_ttl_job && self.rights().is_some_and(|rights| rights.has(relation.owner)) {
             return Ok(false);
         }
         let on = self.cx.session.settings.get("row_security").is_none_or(|value| value != "off");

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use meridian_sql_ddl::{ttl_schedule, ttl_search_path};
+use meridian_sql_ddl::ttl_schedule;
 use meridian_storage::Key;
 use meridian_txn::api::{KvError, LockMode, LockWait, ObjectLock, Queueing, SessionId};
 use tokio::sync::Notify;
@@ -18,13 +18,15 @@ use tokio::time::Instant;
 use super::present_catalog;
 use super::text_rows::TextRows;
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
-use crate::catalog::row_ttl::RowTtl;
+use crate::catalog::pinned::user_objects::PINNED_BODY;
+use crate::catalog::row_ttl::{self, RowTtl};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::ddl::quote;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::quote_literal;
 use crate::session::api::{ROW_TTL_PIDS, background_pid};
 use crate::session::{Database, Session};
+use crate::ttl_expression;
 
 /// A node keeps a job's lock for at least so long, until the other nodes have passed the scheduled time too.
 const CLAIM_AT_LEAST: Duration = Duration::from_secs(15);
@@ -107,10 +109,8 @@ async fn expire_rows(database: &Arc<Database>, table: Oid, pid: i32) -> Result<(
     else {
         return Ok(());
     };
-    let path: Vec<String> = ttl_search_path(&catalog, relation).iter().map(|schema| quote(schema)).collect();
     let settings = [
         ("application_name", "row TTL"),
-        ("search_path", &path.join(", ")),
         ("default_transaction_isolation", "read committed"),
         ("default_transaction_read_only", "off"),
         ("default_transaction_quality_of_service", "background"),
@@ -119,12 +119,14 @@ async fn expire_rows(database: &Arc<Database>, table: Oid, pid: i32) -> Result<(
         ("statement_timeout", "0"),
         ("lock_timeout", LOCK_TIMEOUT),
     ];
-    let session = Session::open_background(database.clone(), &catalog, (target.owner, relation.database), &settings, pid)?;
+    let mut session = Session::open_background(database.clone(), &catalog, (target.owner, relation.database), &settings, pid)?;
+    session.env.ttl_table = Some(table);
+    session.env.refresh();
     let mut job = Job { session, target, cutoff: String::new(), skipped: 0, last_refusal: None };
     let outcome = job.run().await;
     job.session.close().await;
     if let Some(code) = job.last_refusal {
-        tracing::warn!(table = relation.name, rows = job.skipped, %code, "expired rows could not be deleted");
+        tracing::warn!(table = relation.name, rows = job.skipped, %code, "a row TTL job could not evaluate or delete some rows");
     }
     outcome
 }
@@ -134,20 +136,27 @@ async fn expire_rows(database: &Arc<Database>, table: Oid, pid: i32) -> Result<(
 struct Target {
     id: Oid,
     owner: Oid,
+    schema: String,
     name: String,
     /// A table that others inherit from loses only its own rows.
     only: &'static str,
     key: Vec<String>,
     ttl: RowTtl,
+    /// Whether the expression is from before cluster version 10, and finds its objects by name.
+    is_unpinned: bool,
 }
 
 impl Target {
     fn of(catalog: &CatalogSnapshot, relation: &RelationDescriptor) -> Option<Target> {
-        let (table, ttl) = (relation.table()?, RowTtl::of(relation).filter(|ttl| !ttl.is_paused)?);
+        let (table, mut ttl) = (relation.table()?, RowTtl::of(relation).filter(|ttl| !ttl.is_paused)?);
         let key = table.primary_key()?.declared().iter().map(|key| table.column(key.column).map(|column| quote(&column.name)));
-        let name = format!("{}.{}", quote(&catalog.schemas.get(&relation.schema)?.name), quote(&relation.name));
+        let pinned = ttl_expression::pinned(relation);
+        let is_unpinned = pinned.is_none() && row_ttl::parameter(relation, row_ttl::EXPRESSION).is_some();
+        ttl.expiration = pinned.map_or(ttl.expiration, str::to_owned);
+        let schema = quote(&catalog.schemas.get(&relation.schema)?.name);
+        let name = format!("{schema}.{}", quote(&relation.name));
         let only = if relation.partitioned.is_some() { "" } else { "ONLY " };
-        Some(Target { id: relation.id, owner: relation.owner, name, only, key: key.collect::<Option<_>>()?, ttl })
+        Some(Target { id: relation.id, owner: relation.owner, schema, name, only, key: key.collect::<Option<_>>()?, ttl, is_unpinned })
     }
 }
 
@@ -162,69 +171,106 @@ struct Job {
 
 impl Job {
     async fn run(&mut self) -> Result<()> {
-        let total = self.open_cursor().await?;
-        let (ttl, started, mut done) = (self.target.ttl.clone(), Instant::now(), 0u64);
+        self.set_up().await?;
+        // If the expression fails for some row, the cursor takes all keys, and each page is tested apart.
+        let (total, has_all_keys) = match self.open_cursor(&self.is_expired()).await {
+            Err(error) if concerns_rows(&error) => (self.open_cursor("true").await?, true),
+            opened => (opened?, false),
+        };
+        let (ttl, started, mut deleted, mut kept) = (self.target.ttl.clone(), Instant::now(), 0u64, 0u64);
         loop {
-            let keys = self.query(&format!("FETCH {} FROM expired", ttl.select_batch)).await?.rows;
-            if keys.is_empty() {
+            let page = self.query(&format!("FETCH {} FROM expired", ttl.select_batch)).await?.rows;
+            let fetched = page.len();
+            if fetched == 0 || self.is_outdated().await? {
                 return Ok(());
             }
+            let keys = if has_all_keys { self.expired_among(&page).await? } else { page };
+            kept += fetched.saturating_sub(keys.len()) as u64;
             for batch in keys.chunks(ttl.delete_batch.max(1) as usize) {
                 if ttl.rate_limit > 0 {
-                    tokio::time::sleep_until(started + Duration::from_secs(done) / ttl.rate_limit).await;
+                    tokio::time::sleep_until(started + Duration::from_secs(deleted) / ttl.rate_limit).await;
                 }
-                let catalog = present_catalog(&self.session.db).await?;
-                if catalog.relations.get(&self.target.id).and_then(|now| Target::of(&catalog, now)).as_ref() != Some(&self.target) {
+                if self.is_outdated().await? {
                     return Ok(());
                 }
-                self.query(&format!("SET application_name = 'row TTL: {done} of {total}'")).await?;
-                self.delete(batch).await?;
-                done += batch.len() as u64;
+                self.query(&format!("SET application_name = 'row TTL: {} of {total}'", deleted + kept)).await?;
+                self.for_rows("DELETE", batch).await?;
+                deleted += batch.len() as u64;
             }
         }
     }
 
-    /// Reads the keys of the expired rows as typed literals, and returns their number. The cursor holds no transaction open.
-    async fn open_cursor(&mut self) -> Result<u64> {
-        let now = self.query("SELECT now()::text").await?.rows.concat().concat();
+    /// Takes the cutoff, and puts the table's schema before the owner's search path, which triggers need.
+    async fn set_up(&mut self) -> Result<()> {
+        let path = format!("concat_ws(', ', {}, nullif(current_setting('search_path'), ''))", quote_literal(&self.target.schema));
+        self.query(&format!("{PINNED_BODY}SELECT set_config('search_path', {path}, false)")).await?;
+        let now = self.query(&format!("{PINNED_BODY}SELECT now()::text")).await?.rows.concat().concat();
         self.cutoff = format!("{}::timestamptz", quote_literal(&now));
-        let key: Vec<String> =
-            self.target.key.iter().map(|column| format!("format('%L::%s', {column}, format_type(pg_typeof({column}), -1))")).collect();
-        self.query(&format!("DECLARE expired SCROLL CURSOR WITH HOLD FOR SELECT {} {}", key.join(", "), self.expired_rows())).await?;
+        Ok(())
+    }
+
+    async fn is_outdated(&mut self) -> Result<bool> {
+        let catalog = present_catalog(&self.session.db).await?;
+        Ok(catalog.relations.get(&self.target.id).and_then(|now| Target::of(&catalog, now)).as_ref() != Some(&self.target))
+    }
+
+    /// Reads the keys of the rows that pass `condition`, and returns their number. The cursor holds no transaction open.
+    async fn open_cursor(&mut self, condition: &str) -> Result<u64> {
+        self.query("CLOSE ALL").await?;
+        self.on_table(&format!("DECLARE expired SCROLL CURSOR WITH HOLD FOR {}", self.select_keys()), condition).await?;
         let total = self.query("MOVE FORWARD ALL IN expired").await?.count;
         self.query("MOVE ABSOLUTE 0 IN expired").await?;
         Ok(total)
     }
 
-    /// `FROM … WHERE …`. Another table may have taken the name since the catalog was read.
-    fn expired_rows(&self) -> String {
-        let Target { id, name, only, ttl, .. } = &self.target;
-        let is_same_table = format!("{}::regclass::oid = {id}::oid", quote_literal(name));
-        format!("FROM {only}{name} WHERE ({}\n)::timestamptz <= {} AND {is_same_table}", ttl.expiration, self.cutoff)
+    /// Selects each column of the key as a typed literal.
+    fn select_keys(&self) -> String {
+        let literal = |column| format!("pg_catalog.format('%L::%s', {column}, pg_catalog.format_type(pg_catalog.pg_typeof({column}), -1))");
+        format!("SELECT {}", self.target.key.iter().map(literal).collect::<Vec<_>>().join(", "))
     }
 
-    /// Deletes rows in one transaction. If a lock, a constraint or a trigger refuses one of them, the others go one at a time.
-    async fn delete(&mut self, keys: &[Vec<String>]) -> Result<()> {
-        if self.try_delete(keys).await?.is_some() {
-            for key in keys.chunks(1) {
-                if let Some(code) = self.try_delete(key).await? {
-                    (self.skipped, self.last_refusal) = (self.skipped + 1, Some(code));
-                }
+    fn is_expired(&self) -> String {
+        format!("({}\n)::timestamptz <= {}", self.target.ttl.expiration, self.cutoff)
+    }
+
+    async fn expired_among(&mut self, keys: &[Vec<String>]) -> Result<Vec<Vec<String>>> {
+        let (select, mut expired) = (self.select_keys(), Vec::new());
+        for batch in keys.chunks(self.target.ttl.delete_batch.max(1) as usize) {
+            expired.extend(self.for_rows(&select, batch).await?);
+        }
+        Ok(expired)
+    }
+
+    /// Runs `command` on those of `keys` that have expired. If one row fails it, the others go one at a time, and that row is skipped.
+    async fn for_rows(&mut self, command: &str, keys: &[Vec<String>]) -> Result<Vec<Vec<String>>> {
+        match self.on_table(command, &format!("{} AND {}", self.is_among(keys), self.is_expired())).await {
+            Err(error) if concerns_rows(&error) => {}
+            outcome => return outcome,
+        }
+        let mut rows = Vec::new();
+        for key in keys.chunks(1) {
+            // A plan that scans the table must not evaluate the expression for other rows.
+            let condition = format!("{0} AND CASE WHEN {0} THEN {1} END", self.is_among(key), self.is_expired());
+            match self.on_table(command, &condition).await {
+                Err(error) if concerns_rows(&error) => (self.skipped, self.last_refusal) = (self.skipped + 1, Some(error.code)),
+                outcome => rows.extend(outcome?),
             }
         }
-        Ok(())
+        Ok(rows)
     }
 
-    /// Returns the code of an error that concerns only these rows.
-    async fn try_delete(&mut self, keys: &[Vec<String>]) -> Result<Option<SqlState>> {
-        let row = |key: &Vec<String>| format!("({})", key.join(", "));
-        let rows: Vec<String> = keys.iter().map(row).collect();
-        let delete = format!("DELETE {} AND ({}) IN ({})", self.expired_rows(), self.target.key.join(", "), rows.join(", "));
-        match self.query(&delete).await {
-            Ok(_) => Ok(None),
-            Err(error) if concerns_rows(&error) => Ok(Some(error.code)),
-            Err(error) => Err(error),
-        }
+    fn is_among(&self, keys: &[Vec<String>]) -> String {
+        let rows: Vec<String> = keys.iter().map(|key| format!("({})", key.join(", "))).collect();
+        format!("({}) IN ({})", self.target.key.join(", "), rows.join(", "))
+    }
+
+    /// Runs `command FROM table WHERE condition`. Another table may have taken the name since the catalog was read.
+    async fn on_table(&mut self, command: &str, condition: &str) -> Result<Vec<Vec<String>>> {
+        let Target { id, name, only, is_unpinned, .. } = &self.target;
+        let is_same_table = format!("{}::regclass::oid = {id}::oid", quote_literal(name));
+        let mark = if *is_unpinned { "" } else { PINNED_BODY };
+        let sql = format!("{mark}{command} FROM {only}{name} WHERE {condition} AND {is_same_table}");
+        Ok(self.query(&sql).await?.rows)
     }
 
     async fn query(&mut self, sql: &str) -> Result<TextRows> {
