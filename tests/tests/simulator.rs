@@ -201,7 +201,7 @@ mod controls_of_regions {
 
     #[test]
     fn rows_follow_parent() {
-        assert_needs(Mechanism::RowsFollowParent, 2, scenario("regional_tenants", Level::ReadCommitted), "audit for orphans");
+        assert_needs(Mechanism::RowsFollowParent, 3, scenario("regional_tenants", Level::ReadCommitted), "audit for orphans");
     }
 
     #[test]
