@@ -123,7 +123,9 @@ pub(super) fn push(work: Arc<dyn Work>, enters: bool) {
         queue.threads += 1;
     }
     threads.note(&queue);
-    let sleeping = if lacks { None } else { queue.sleeping.pop() };
+    // A thread that is waking up takes this work. Waking a second one would make the two alternate from then on.
+    let waking = queue.idle - queue.sleeping.len();
+    let sleeping = if lacks || queue.work.len() <= waking { None } else { queue.sleeping.pop() };
     drop(queue);
     if let Some(thread) = sleeping {
         thread.notify_one();
