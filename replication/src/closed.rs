@@ -23,6 +23,9 @@
 //! So it stays true, whatever becomes of leader, term and membership. It says nothing about indexes below `i`. It also says nothing about the right half
 //! of a split: hence a range leaves the feed before it splits.
 //!
+//! **A replica's closed timestamp never decreases.** It keeps the last published one when its range leaves, and passes it on in a split
+//! and in a snapshot. Otherwise stale reads would go back to before the range's last write until the range is quiet again.
+//!
 //! **Groups.** The end of a lease is the quorum-minimum of its voters' promises in the epochs that were acknowledged. Ranges whose leases rest on the
 //! same promises form a group, and one timestamp a group is computed and sent. A range whose voters begin a new epoch stirs, and joins the new group.
 //!
@@ -304,6 +307,15 @@ impl Inlet {
                 *known = (*known).max(*closed);
             }
             source.groups.retain(|group, _| delta.closed.iter().any(|(g, _)| g == group));
+        }
+    }
+
+    /// The ranges whose closed timestamps [`Inlet::take`] may forget for `delta`. Their replicas keep them first.
+    pub(crate) fn replaced_by(&self, from: NodeId, incarnation: u64, delta: &Delta) -> Vec<RangeId> {
+        match self.sources.read().get(&from) {
+            None => Vec::new(),
+            Some(source) if source.incarnation != incarnation || source.stream < delta.stream => source.ranges.keys().copied().collect(),
+            Some(_) => delta.left.iter().copied().chain(delta.joined.iter().map(|(range, ..)| *range)).collect(),
         }
     }
 

@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use meridian_clock::Timestamp;
 use meridian_storage::engine::{Batch, StorageError};
 use meridian_storage::mvcc;
 use raft::prelude::{ConfChangeV2, Entry, EntryType};
@@ -167,12 +168,18 @@ impl Replica {
         }
         self.raw.mut_store().set_applied(position);
         self.raw.advance_apply_to(position.index);
+        // What is published for the split's index or later holds for the left half alone.
+        let mut published_before = Timestamp::ZERO;
         if let Some(handle) = &self.handle {
+            if matches!(staged.after, After::Split { .. }) {
+                handle.keep_published();
+                published_before = handle.published();
+            }
             handle.set_applied(position.index, self.applied.closed);
         }
         match staged.after {
             After::Nothing => {}
-            After::Split { left, right, own } => self.after_split(left, right, own, fx),
+            After::Split { left, right, own } => self.after_split(left, right, own, published_before, fx),
             After::Membership(descriptor) => self.after_membership(descriptor, fx),
             After::Merge(descriptor, stage) => self.after_merge(descriptor, stage),
         }
@@ -247,13 +254,14 @@ impl Replica {
         Ok(())
     }
 
-    fn after_split(&mut self, left: Arc<RangeDescriptor>, right: Arc<RangeDescriptor>, own: bool, fx: &mut Effects) {
+    fn after_split(&mut self, left: Arc<RangeDescriptor>, right: Arc<RangeDescriptor>, own: bool, published: Timestamp, fx: &mut Effects) {
         self.set_split_in_flight(false);
         let Some(handle) = self.handle.clone() else { return };
         tracing::debug!(node = %self.ctx.node, range = %self.range, right = %right.id, index = self.applied.index, "a split is applied");
         let worker = self.ctx.worker(right.id);
         let born = Arc::new(ReplicaHandle::new(self.id, &self.ctx, worker.requests.clone(), right.clone()));
         born.set_applied(layout::INITIAL_INDEX, self.applied.closed);
+        born.note_published(published);
         {
             let mut map = self.ctx.map.write();
             handle.set_descriptor(left.clone());

@@ -199,6 +199,16 @@ impl ReplicaHandle {
         self.published.fetch_max(closed.as_raw(), Ordering::SeqCst);
     }
 
+    /// Remembers what other nodes have published for this range so far.
+    pub(crate) fn keep_published(&self) {
+        self.note_published(self.sides.inlet.closed(self.range, self.applied_index()));
+    }
+
+    /// The latest published timestamp that this replica remembers.
+    pub(crate) fn published(&self) -> Timestamp {
+        Timestamp::from_raw(self.published.load(Ordering::SeqCst))
+    }
+
     pub(crate) fn set_leader(&self, node: Option<NodeId>) {
         self.leader.store(node.map_or(0, |n| n.0), Ordering::Release);
     }
@@ -342,15 +352,16 @@ impl RangeReplica for ReplicaHandle {
         // A leader that has lost its quorum can still read what it has closed for its followers.
         let has_led = self.lease.read().is_some();
         let own = if has_led && self.lease().is_err() { self.sides.feed.closed(self.range) } else { Timestamp::ZERO };
-        let published = Timestamp::from_raw(self.published.load(Ordering::SeqCst)).max(own);
-        closed.max(published).max(self.sides.inlet.closed(self.range, self.applied_index()))
+        // In this order: a timestamp is remembered before the inlet forgets it.
+        let received = self.sides.inlet.closed(self.range, self.applied_index());
+        closed.max(received).max(self.published()).max(own)
     }
 
     fn leave_idle(&self) -> Timestamp {
         self.leave_feed();
         // If the worker is too busy to hear of it the range is not forgotten: the proposal that mostly follows wakes it as well.
         let _ = self.worker.try_send(WorkerMessage::Request { range: self.range, request: Request::Stir });
-        Timestamp::from_raw(self.published.load(Ordering::SeqCst))
+        self.published()
     }
 
     fn request_leader(&self) {

@@ -58,6 +58,9 @@ impl Handler for LivenessReceiver {
         match decode(&body) {
             Ok((message, disk, lag)) => {
                 if let Some(delta) = &message.closed {
+                    for range in self.0.closed.inlet.replaced_by(from, message.incarnation, delta) {
+                        self.0.map.read().get(range).inspect(|replica| replica.keep_published());
+                    }
                     self.0.closed.inlet.take(from, message.incarnation, delta);
                 }
                 self.0.lags.note(from, lag);

@@ -85,9 +85,12 @@ impl Sender {
                 Err(_) => self.report_progress(),
             }
         };
+        // Read before the view, which then has every write at or below it.
+        let published = ctx.map.read().get(range).ok_or("the replica has gone")?.published();
         let view = ctx.engine.snapshot();
         let descriptor = layout::read_record(&*view, range).map_err(|e| e.to_string())?.ok_or("the replica has gone")?.descriptor;
-        let applied = layout::read_applied(&*view, range).map_err(|e| e.to_string())?;
+        let mut applied = layout::read_applied(&*view, range).map_err(|e| e.to_string())?;
+        applied.closed = applied.closed.max(published);
         let mut rows = Rows::new(&*view, &descriptor, ctx.config.snapshot_chunk_bytes);
         let begin = match self.is_windowed {
             true => SnapshotMessage::Offer { range, to, term, descriptor, bytes },

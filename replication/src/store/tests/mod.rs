@@ -3,6 +3,7 @@
 //! A watcher looks at every lease of every node once a simulated millisecond and holds L1 and L2 against all that it ever saw.
 
 mod batching;
+mod closed_timestamps;
 mod groups;
 mod impaired_disks;
 mod single;
@@ -75,6 +76,9 @@ impl RangeEvents for Events {
         self.watch.splits.lock().push((self.node, left.range_id(), right.range_id()));
         let start = right.descriptor().span.start.clone();
         self.watch.rights.lock().entry(right.range_id()).or_insert((start, Timestamp::ZERO));
+    }
+    fn idle(&self, _: RangeId, enter: &mut dyn FnMut()) {
+        enter();
     }
     fn retire(&self, _: RangeId) -> bool {
         true
