@@ -54,16 +54,13 @@ async fn reads_in_the_past_stay_in_their_region() -> Result<()> {
     client
         .batch_execute("CREATE TABLE t (id int PRIMARY KEY, n int NOT NULL); INSERT INTO t SELECT g, g FROM generate_series(1, 100) AS g")
         .await?;
-    // A gateway that does not lead the table's range.
-    let mut gateway = 0;
-    for node in 1..=3 {
-        let asked = connect(&cluster.url(node)).await.map_err(anyhow::Error::msg)?;
-        let row = asked.query_one("SHOW RANGES FROM TABLE t", &[]).await?;
-        if row.get::<_, Option<i32>>("leaseholder").map(|n| n as u64) != cluster.metric(node, "meridian_node_id ") {
-            gateway = node;
-        }
+    // Otherwise the allocator may move the lease to the gateway, for balance.
+    client.batch_execute("ALTER TABLE t CONFIGURE ZONE USING lease_preferences = '[[+region=us-east]]'").await?;
+    let (gateway, preferred, began) = (3, cluster.metric(1, "meridian_node_id ").context("node 1 has no id")?, Instant::now());
+    while client.query_one("SHOW RANGES FROM TABLE t", &[]).await?.get::<_, Option<i32>>("leaseholder") != Some(preferred as i32) {
+        ensure!(began.elapsed() < Duration::from_secs(30), "the lease does not come to us-east");
+        tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    ensure!(gateway != 0, "every node says that it leads the range");
     let client = connect(&cluster.url(gateway)).await.map_err(anyhow::Error::msg)?;
     // The range is idle: its closed timestamp moves on all the same, until the table is old enough to be seen there.
     let seen = "SELECT count(*) FROM t AS OF SYSTEM TIME '-10s'";
