@@ -494,8 +494,20 @@ pub fn given_zone(text: &str) -> Result<Zone> {
     }
 }
 
+/// A valid date of the form `YYYY-MM-DD`, which means the same in every `DateStyle`.
+fn iso_date(text: &str) -> Option<i32> {
+    let &[y0, y1, y2, y3, b'-', m0, m1, b'-', d0, d1] = text.as_bytes() else { return None };
+    let number = |digits: &[u8]| digits.iter().try_fold(0, |sum, digit| Some(10 * sum + char::from(*digit).to_digit(10)?));
+    let (year, month, day) = (number(&[y0, y1, y2, y3])? as i32, number(&[m0, m1])?, number(&[d0, d1])?);
+    let is_valid = year > 0 && (1..=12).contains(&month) && (1..=days_in_month(year, month)).contains(&day);
+    is_valid.then(|| days_from_civil(year, month, day) as i32)
+}
+
 /// Reads a `date`.
 pub fn parse_date(text: &str, io: &Io<'_>) -> Result<i32> {
+    if let Some(days) = iso_date(text) {
+        return Ok(days);
+    }
     let fail = |f: Fail| f.into_error("date", text);
     match decode(text, io, false).map_err(fail)? {
         Decoded::Infinite(negative) => Ok(if negative { i32::MIN } else { i32::MAX }),
@@ -580,5 +592,21 @@ pub fn parse_timetz(text: &str, io: &Io<'_>) -> Result<(i64, i32)> {
     match zone {
         Some(zone) => Ok((micros, -zone.offset_for_local(local))),
         None => Ok((micros, super::zone::current_zone_offset(io)?)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_fast_path_for_iso_dates_agrees_with_the_decoder() {
+        let io = Io::from(crate::value::neutral_session());
+        for year in [0, 1, 69, 1900, 2000, 2023, 2024, 9999] {
+            for (month, day) in (0..=13).flat_map(|month| (0..=32).map(move |day| (month, day))) {
+                let text = format!("{year:04}-{month:02}-{day:02}");
+                assert_eq!(iso_date(&text), parse_date(&format!(" {text}"), &io).ok(), "{text}");
+            }
+        }
     }
 }
