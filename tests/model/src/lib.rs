@@ -20,9 +20,11 @@
 //! the protocol knows; no step looks at it.
 //!
 //! Beside it, and smaller: [`merge`], two ranges that become one; [`gateway_lease`], table locks and the cached catalog; [`spill`], a large transaction;
-//! [`row_handover`], a contended row; [`absent_keys`], a unique check in another region.
+//! [`row_handover`], a contended row; [`absent_keys`], a unique check in another region; [`closed_record`], recovery beside a large
+//! transaction; [`stream_positions`], the order of a change stream that writers record.
 
 pub mod absent_keys;
+pub mod closed_record;
 pub mod gateway_lease;
 pub mod invariants;
 pub mod merge;
@@ -31,6 +33,7 @@ pub mod scenario;
 pub mod spill;
 pub mod state;
 pub mod step;
+pub mod stream_positions;
 
 pub use invariants::INVARIANTS;
 pub use scenario::{Op, Program, Rule, Scenario};

@@ -1,8 +1,10 @@
 //! The integration tests of the models: one executable, with a module for each file.
 
 mod absent_keys;
+mod closed_record;
 mod exhaustive;
 mod gateway_leases;
 mod merging;
 mod row_handover;
 mod spilled_writes;
+mod stream_positions;
