@@ -501,6 +501,12 @@ pub trait Kv: Send + Sync + fmt::Debug {
         let _ = export;
         Err(KvError::Internal("this store has no backups".into()))
     }
+    /// The spans of the ranges that this node leads, in no order. `true`: the range has no version between the two timestamps of
+    /// `changes`, now and later (B1). Sends nothing, and waits for no transaction.
+    async fn led_spans(&self, changes: Option<(Timestamp, Timestamp)>) -> Result<Vec<(Span, bool)>, KvError> {
+        let _ = changes;
+        Ok(Vec::new())
+    }
     /// Waits until every clock of the cluster has passed `at` (T3).
     async fn wait_past(&self, at: Timestamp) {
         let _ = at;
@@ -570,6 +576,11 @@ pub trait Kv: Send + Sync + fmt::Debug {
     async fn call(&self, node: NodeId, body: Vec<u8>, is_trip: bool) -> Result<Bytes, CallFailure> {
         let _ = (node, body, is_trip);
         Err(CallFailure::NotDelivered)
+    }
+    /// Whether this node is the leaseholder of the range of `key`. Sends nothing.
+    fn has_lease_of(&self, key: &[u8]) -> bool {
+        let _ = key;
+        true
     }
     /// This node.
     fn node(&self) -> NodeId;

@@ -283,6 +283,11 @@ impl Kv for Node {
         self.gateway.export(export).await
     }
 
+    async fn led_spans(&self, changes: Option<(Timestamp, Timestamp)>) -> Result<Vec<(Span, bool)>, KvError> {
+        self.check_backups()?;
+        Ok(self.gateway.led_spans(changes).await)
+    }
+
     async fn ingest(&self, entries: &[(Key, Option<Bytes>)]) -> Result<(), KvError> {
         self.check_backups()?;
         self.gateway.ingest(entries).await
@@ -349,6 +354,10 @@ impl Kv for Node {
 
     fn node(&self) -> NodeId {
         self.gateway.router.node
+    }
+
+    fn has_lease_of(&self, key: &[u8]) -> bool {
+        self.gateway.router.leaseholders().serving(key).is_some()
     }
 
     fn nodes(&self) -> Vec<NodeInfo> {

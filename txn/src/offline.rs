@@ -6,6 +6,9 @@
 //! | no record, and a version of the attempt at the anchor | committed at that version's timestamp, and its record was deleted |
 //! | neither, and the intent is older than [`ABANDONED_AFTER`] | aborted |
 //! | anything else, or the anchor has no store | is undecided: it may have committed, at or above its intent |
+//!
+//! An early intent can be hours older than its commit. From cluster version 10 an absent or pending record bounds it by the closed timestamp of the
+//! anchor (C12). That needs an anchor which is not so far ahead that it may have deleted the record again.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,7 +18,7 @@ use meridian_storage::Span;
 use meridian_storage::engine::{Batch, Engine, Reader, StorageError};
 use meridian_storage::mvcc::{self, AttemptId, Intent};
 
-use crate::record::{Record, Status};
+use crate::record::{LARGE_RECORD_KEPT, Record, Status};
 
 type Result<T> = std::result::Result<T, StorageError>;
 
@@ -32,22 +35,48 @@ enum Outcome {
     Undecided(Timestamp),
 }
 
-/// Writes the versions of the committed intents in `span` that are at or below `until`. Returns the timestamp, `until` at most, up to which the versions
-/// of the span are then complete. `store_of` returns the newest store that has a key.
+/// The newest surviving copy of a key.
+#[derive(Clone, Copy)]
+#[non_exhaustive]
+pub struct Replica<'a> {
+    store: &'a dyn Engine,
+    closed: Option<Timestamp>,
+}
+
+impl<'a> Replica<'a> {
+    /// `closed`: the closed timestamp of the key's range in that store, if the store is of cluster version 10 or later.
+    pub fn new(store: &'a dyn Engine, closed: Option<Timestamp>) -> Self {
+        Replica { store, closed }
+    }
+}
+
+/// [`resolve_intents_with`] for stores whose closed timestamps are not known.
 pub fn resolve_intents<'a>(
     store: &dyn Engine,
     span: &Span,
     until: Timestamp,
     store_of: &dyn Fn(&[u8]) -> Option<&'a dyn Engine>,
 ) -> Result<Timestamp> {
-    let (mut outcomes, mut complete) = (BTreeMap::<AttemptId, Outcome>::new(), until);
+    resolve_intents_with(store, span, until, &|key| store_of(key).map(|store| Replica::new(store, None)))
+}
+
+/// Writes the versions of the committed intents in `span` that are at or below `until`. Returns the timestamp, `until` at most, up to which the versions
+/// of the span are then complete. The span's own closed timestamp must be `until` at least.
+pub fn resolve_intents_with<'a>(
+    store: &dyn Engine,
+    span: &Span,
+    until: Timestamp,
+    replica_of: &dyn Fn(&[u8]) -> Option<Replica<'a>>,
+) -> Result<Timestamp> {
+    let (mut outcomes, mut complete) = (BTreeMap::<(AttemptId, bool), Outcome>::new(), until);
     let (mut batch, mut bytes) = (Batch::new(), 0);
     let mut resolve = |key: &[u8], intent: Intent| -> Result<()> {
-        let outcome = match outcomes.get(&intent.attempt) {
+        let kind = (intent.attempt, intent.head().is_early());
+        let outcome = match outcomes.get(&kind) {
             Some(outcome) => *outcome,
-            None => outcome_of(&intent, store_of(&intent.anchor), until)?,
+            None => outcome_of(&intent, replica_of(&intent.anchor), until)?,
         };
-        outcomes.insert(intent.attempt, outcome);
+        outcomes.insert(kind, outcome);
         match outcome {
             Outcome::Committed(at) if intent.head().commits_at(at) => {
                 mvcc::put_version(&mut batch, key, at, intent.attempt, intent.value.as_deref());
@@ -74,19 +103,23 @@ pub fn resolve_intents<'a>(
     Ok(complete)
 }
 
-fn outcome_of(intent: &Intent, anchor_store: Option<&dyn Engine>, until: Timestamp) -> Result<Outcome> {
-    let Some(store) = anchor_store else { return Ok(Outcome::Undecided(Timestamp::ZERO)) };
+fn outcome_of(intent: &Intent, anchor: Option<Replica<'_>>, until: Timestamp) -> Result<Outcome> {
+    let Some(Replica { store, closed }) = anchor else { return Ok(Outcome::Undecided(Timestamp::ZERO)) };
+    let closed = closed.filter(|_| intent.head().is_early());
+    let above_closed = closed.filter(|closed| *closed < until.plus(LARGE_RECORD_KEPT / 2)).map_or(Timestamp::ZERO, Timestamp::next);
     if let Some(record) = mvcc::record(store, &intent.anchor, intent.attempt)? {
         let record = Record::decode(&record).map_err(StorageError::Corruption)?;
         return Ok(match record.status {
             Status::Committed { at } => Outcome::Committed(at),
             Status::Aborted => Outcome::Aborted,
             Status::Staging { at, .. } => Outcome::Undecided(at),
-            Status::Pending | Status::Validating => Outcome::Undecided(record.min_ts),
+            Status::Pending => Outcome::Undecided(record.min_ts.max(above_closed)),
+            Status::Validating => Outcome::Undecided(record.min_ts),
         });
     }
     Ok(match commit_at_anchor(store, intent)? {
         Some(at) => Outcome::Committed(at),
+        None if closed.is_some() => Outcome::Undecided(above_closed),
         None if intent.ts.plus(ABANDONED_AFTER) < until => Outcome::Aborted,
         None => Outcome::Undecided(Timestamp::ZERO),
     })
@@ -150,5 +183,28 @@ mod tests {
         assert_eq!(resolve(100, Some(&|_| {})), (second(1000), None), "it is abandoned");
         assert_eq!(resolve(100, None), (second(100).prev(), None), "its anchor is lost");
         assert_eq!(resolve(1001, None), (second(1000), None));
+    }
+
+    /// How far a span with one intent from `second(100)` is complete, up to `second(1000)`, if its anchor is closed up to `closed`.
+    fn complete_beside(portion: u32, status: Option<Status>, closed: u64) -> Timestamp {
+        let (store, anchor_store, mut batch) = (MemoryEngine::new(), MemoryEngine::new(), Batch::new());
+        let intent = Intent { attempt: ATTEMPT, anchor: Bytes::from("a"), ts: second(100), value: Some(Bytes::from("v")), portion };
+        mvcc::put_intent(&mut batch, b"k", &intent);
+        store.apply(&std::mem::take(&mut batch)).unwrap();
+        if let Some(status) = status {
+            mvcc::put_record(&mut batch, b"a", ATTEMPT, &Record { status, min_ts: second(200), heartbeat: Timestamp::ZERO }.encode());
+        }
+        anchor_store.apply(&batch).unwrap();
+        resolve_intents_with(&store, &Span::all(), second(1000), &|_| Some(Replica::new(&anchor_store, Some(second(closed))))).unwrap()
+    }
+
+    #[test]
+    fn the_closed_timestamp_of_its_anchor_bounds_an_open_large_transaction() {
+        assert_eq!(complete_beside(1, None, 1010), second(1000));
+        assert_eq!(complete_beside(1, Some(Status::Pending), 1010), second(1000));
+        assert_eq!(complete_beside(1, None, 900), second(900), "the anchor's survivor is older");
+        assert_eq!(complete_beside(1, None, 2000), second(100).prev(), "it is so much newer that it may have deleted the record");
+        assert_eq!(complete_beside(1, Some(Status::Validating), 1010), second(200).prev(), "the timestamp is chosen");
+        assert_eq!(complete_beside(0, Some(Status::Pending), 1010), second(200).prev(), "a staging record may still come");
     }
 }

@@ -16,6 +16,10 @@ use meridian_clock::Timestamp;
 use meridian_storage::Key;
 use serde::{Deserialize, Serialize};
 
+/// How long the committed record of a transaction with early intents stays after they are resolved. Recovery from a lost majority could otherwise
+/// take a deleted record for one that was never written.
+pub(crate) const LARGE_RECORD_KEPT: std::time::Duration = std::time::Duration::from_secs(600);
+
 /// Where a transaction stands.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Status {

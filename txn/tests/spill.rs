@@ -416,3 +416,16 @@ async fn readers_cannot_push_a_slow_commit_for_ever() {
     }
     assert!(txn.stats().validations - before <= 2);
 }
+
+/// C12. Nothing else moves the commit: no reader has met its intents, and it has no write left to spill.
+#[tokio::test(start_paused = true)]
+async fn an_old_transaction_commits_above_the_closed_timestamp_of_its_record() {
+    let store = Store::new(1, 0).await;
+    let mut old = store.begin(2);
+    update(&mut *old, [10, 11], LockStrength::Update).await;
+    sleep(Duration::from_secs(20)).await;
+    let mut other = store.begin(0);
+    other.put(key(1), "new".into(), Expect::AsRead).unwrap();
+    let closed = other.commit().await.unwrap().minus(Duration::from_secs(4));
+    assert!(old.commit().await.unwrap() > closed);
+}

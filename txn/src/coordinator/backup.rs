@@ -37,6 +37,14 @@ impl Gateway {
         Ok(page)
     }
 
+    /// See `Kv::led_spans`.
+    pub(crate) async fn led_spans(&self, changes: Option<(Timestamp, Timestamp)>) -> Vec<(Span, bool)> {
+        let begun = snapshot(&self.clock);
+        let header = Header { attempt: next_attempt(self, begun), read_ts: changes.map_or(begun, |(_, at)| at) };
+        let after = changes.filter(|(_, at)| *at <= begun).map(|(after, _)| after);
+        self.router.leaseholders().led_spans(&header, after).await
+    }
+
     /// See `Kv::ingest`.
     pub(crate) async fn ingest(&self, mut entries: &[(Key, Option<Bytes>)]) -> Result<(), KvError> {
         let mut highest = Timestamp::ZERO;
@@ -83,7 +91,7 @@ impl Gateway {
     }
 
     /// Fails if garbage collection may have passed `at`.
-    fn check_kept(&self, at: Timestamp, begun: Timestamp) -> Result<(), KvError> {
+    pub(super) fn check_kept(&self, at: Timestamp, begun: Timestamp) -> Result<(), KvError> {
         let now = self.clock.now();
         if self.protection.allows(at, now) { Ok(()) } else { Err(KvError::TimestampOutOfRange(self.protection.refusal(at, begun, now))) }
     }

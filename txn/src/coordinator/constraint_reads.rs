@@ -42,7 +42,7 @@ impl ConstraintReads {
         }
     }
 
-    /// Adds one span for each index in place of `all`. It holds only if nobody writes there.
+    /// Adds one span for each index in place of `all`. The commit fails if another transaction writes into it.
     fn add_merged(&mut self, mut all: Vec<(Span, u64, Timestamp)>) {
         all.sort_unstable();
         let same_index = |a: &Key, b: &Key| a.iter().zip(b).take(INDEX_PREFIX_BYTES).all(|(a, b)| a == b);

@@ -12,6 +12,7 @@ use meridian_storage::Key;
 use meridian_storage::mvcc::AttemptId;
 
 use super::Gateway;
+use crate::record::LARGE_RECORD_KEPT;
 use crate::request::{Header, Request};
 
 /// How long the first of them waits for others. A coordinator that dies meanwhile leaves them where they are (see `leaseholder/gc.rs`).
@@ -33,6 +34,16 @@ impl Gateway {
                 gateway.forget(records).await;
             });
         }
+    }
+
+    /// The same after [`LARGE_RECORD_KEPT`].
+    pub(super) fn forget_later(self: &Arc<Self>, anchor: Key, attempt: AttemptId) {
+        // The anchor may be a slice of a large buffer.
+        let (gateway, anchor) = (Arc::downgrade(self), Key::copy_from_slice(&anchor));
+        self.router.tasks.spawn(async move {
+            tokio::time::sleep(LARGE_RECORD_KEPT).await;
+            gateway.upgrade().into_iter().for_each(|gateway| gateway.forget_behind(anchor.clone(), attempt));
+        });
     }
 
     async fn forget(&self, records: Vec<(Key, AttemptId)>) {

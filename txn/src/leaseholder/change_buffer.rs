@@ -14,8 +14,8 @@ use meridian_storage::mvcc::WrittenVersions;
 
 /// The limit for the buffers of all ranges of a node.
 const NODE_BYTES_MAX: usize = 32 << 20;
-/// How far a consumer may be behind the first one. The archive polls once a second.
-const LAG_MAX: Duration = Duration::from_secs(5);
+/// How far a consumer may be behind the first one. The archive reads about four seconds behind a change stream.
+const LAG_MAX: Duration = Duration::from_secs(10);
 
 /// The buffer of one lease.
 #[derive(Debug, Default)]
@@ -110,7 +110,7 @@ mod tests {
         buffer.start(second(10), &bytes);
         [11, 13, 12].into_iter().for_each(|at| buffer.note(&batch(8, at)));
         assert_eq!([9, 10, 12, 11, 13].map(|after| poll(&mut buffer, after)), [None, Some(3), Some(1), Some(2), Some(0)]);
-        assert_eq!([16, 10, 11].map(|after| poll(&mut buffer, after)), [Some(0), None, Some(2)], "a consumer is six seconds behind");
+        assert_eq!([21, 10, 11].map(|after| poll(&mut buffer, after)), [Some(0), None, Some(2)], "a consumer is eleven seconds behind");
         (0..3).for_each(|_| buffer.note(&batch(NODE_BYTES_MAX / 3, 101)));
         assert_eq!((poll(&mut buffer, 100), bytes.load(Ordering::Relaxed)), (None, 0), "the buffers were full");
     }

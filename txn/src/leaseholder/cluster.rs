@@ -13,6 +13,8 @@ use crate::request::Fate;
 pub(crate) trait Cluster: Send + Sync {
     /// All known nodes.
     fn nodes(&self) -> Vec<NodeInfo>;
+    /// Whether the cluster has reached this version.
+    fn has_version(&self, version: meridian_storage::Version) -> bool;
     /// Whether the coordinator of `attempt` still runs it; `None` if the coordinator cannot be reached.
     fn alive(&self, attempt: AttemptId) -> BoxFuture<'_, Option<bool>>;
     /// Which of `attempts` are still run by `node`; `None` if it cannot be reached.

@@ -8,22 +8,60 @@
 use std::sync::Arc;
 
 use meridian_clock::controls::{self, Control};
-use meridian_clock::heavy;
+use meridian_clock::{Timestamp, heavy};
 use meridian_storage::Span;
-use meridian_storage::mvcc::{Direction, Export, ExportPage, Selection};
+use meridian_storage::mvcc::{self, Direction, Export, ExportPage, Selection};
 
-use super::Leaseholders;
-use super::range::{Blocked, RangeState};
+use super::range::{Blocked, Inner, RangeState};
 use super::span_claims::writers_in;
+use super::{Leaseholders, span_of};
 use crate::request::{Header, Refusal, Response};
 
 impl Leaseholders {
     /// Reads one page. The span of `export` lies in this range.
     pub(super) async fn export(&self, state: &Arc<RangeState>, header: &Header, export: &Export) -> Result<Response, Refusal> {
         // Writers may wait for this step, so it does not run at low priority.
-        self.read_loop(state, header, None, &|| close_past(state, header, export).map(|()| Response::Done)).await?;
+        self.read_loop(state, header, None, &|| close_past(state, header, &export.span).map(|()| Response::Done)).await?;
         let _stay = heavy::stay().await;
         self.read_loop(state, header, None, &|| self.try_export(state, header, export).map(Response::Exported)).await
+    }
+
+    /// The spans that are served here, each with whether it certainly has no version above `after` and up to the header's timestamp.
+    pub(crate) async fn led_spans(&self, header: &Header, after: Option<Timestamp>) -> Vec<(Span, bool)> {
+        let mut spans = Vec::new();
+        for state in self.all().into_iter().filter(|state| state.lease_at(header.read_ts).is_ok()) {
+            let span = span_of(&state);
+            let is_unchanged = after.is_some_and(|after| self.is_unchanged(&state, header, &span, after).unwrap_or(false));
+            spans.push((span, is_unchanged));
+            heavy::breathe().await;
+        }
+        spans
+    }
+
+    /// An export of changes that would be empty, without its waits and pushes. An idle range needs no read of the engine.
+    fn is_unchanged(&self, state: &RangeState, header: &Header, span: &Span, after: Timestamp) -> Result<bool, Blocked> {
+        close_past(state, header, span)?;
+        let has_no_versions = |inner: &mut Inner| -> Result<bool, Blocked> {
+            state.admit_span(inner, span)?;
+            inner.changes.start(inner.recent.highest(), &self.change_buffer_bytes);
+            Ok(inner.latches.writer_in(span).is_none() && inner.changes.poll(after).is_some_and(|written| written.is_empty()))
+        };
+        let since = {
+            let inner = &mut *state.lock();
+            let has_no_versions = has_no_versions(inner)?;
+            if !has_no_versions || inner.settled.is_free(span) {
+                return Ok(has_no_versions);
+            }
+            inner.settled.since()
+        };
+        if mvcc::first_intent(self.reader(), span)?.is_some() {
+            return Ok(false);
+        }
+        // An intent may have become a version meanwhile.
+        let inner = &mut *state.lock();
+        let is_unchanged = has_no_versions(inner)?;
+        inner.settled.note(since, span);
+        Ok(is_unchanged)
     }
 
     fn try_export(&self, state: &RangeState, header: &Header, export: &Export) -> Result<ExportPage, Blocked> {
@@ -53,18 +91,18 @@ impl Leaseholders {
     }
 }
 
-/// From here on no write in the span commits at or below the export's timestamp, except for stored intents.
-fn close_past(state: &RangeState, header: &Header, export: &Export) -> Result<(), Blocked> {
-    state.lease_at(export.at)?;
-    let is_closed = state.replica.closed_timestamp() >= export.at;
+/// From here on no write in the span commits at or below the header's timestamp, except for stored intents.
+fn close_past(state: &RangeState, header: &Header, span: &Span) -> Result<(), Blocked> {
+    state.lease_at(header.read_ts)?;
+    let is_closed = state.replica.closed_timestamp() >= header.read_ts;
     let mut inner = state.lock();
-    state.admit_span(&inner, &export.span)?;
+    state.admit_span(&inner, span)?;
     if is_closed || controls::off(Control::ExportedPast) {
         return Ok(());
     }
-    if let Some(writers) = writers_in(&mut inner.latches, std::iter::once(export.span.clone())) {
+    if let Some(writers) = writers_in(&mut inner.latches, std::iter::once(span.clone())) {
         return Err(writers);
     }
-    inner.tscache.raise_span(&export.span, export.at, header.attempt);
+    inner.tscache.raise_span(span, header.read_ts, header.attempt);
     Ok(())
 }

@@ -24,6 +24,7 @@
 //! keeps a transaction open that reads at S, so versions after S are not collected.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use meridian_clock::Timestamp;
@@ -34,8 +35,12 @@ use meridian_storage::{Batch, Key, Span};
 use super::Leaseholders;
 use super::latches::LatchSpec;
 use super::range::{After, Blocked, RangeState};
-use super::write::{Evaluated, Outcome};
+use super::write::{Evaluated, Outcome, too_old};
 use crate::request::{Header, Response};
+
+/// The gateway checks that versions after S are kept when it sends a request. An older request may be from a builder that was paused, and whose
+/// index another node has finished.
+const REQUEST_AGE_MAX: Duration = Duration::from_secs(60);
 
 /// What becomes of an entry.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -60,6 +65,9 @@ impl Leaseholders {
             return Ok(Outcome::Answer(Response::Filled { at: Timestamp::ZERO, left_out: Vec::new() }));
         };
         let lease = state.lease_at(header.read_ts)?;
+        if since < state.collected() && self.clock.now().earliest.since(header.read_ts) > REQUEST_AGE_MAX {
+            return Err(too_old(since).into());
+        }
         let span = Span { start: first.clone(), end: Span::point(last.clone()).end };
         let (latches, floor, locked) = {
             let mut inner = state.lock();

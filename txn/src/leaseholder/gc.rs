@@ -43,9 +43,6 @@ impl Leaseholders {
         loop {
             tokio::time::sleep(period).await;
             let ranges = self.all();
-            if ranges.is_empty() {
-                continue;
-            }
             let (horizon, lapsed) = match protection.horizon(&*kv, &self.clock).await {
                 Ok(found) => found,
                 Err(error) => {
@@ -53,6 +50,10 @@ impl Leaseholders {
                     continue;
                 }
             };
+            // A node without leases needs the horizon too, to clear dropped tables.
+            if ranges.is_empty() {
+                continue;
+            }
             let stay = heavy::stay().await;
             planner.begin_round(horizon);
             for state in ranges {

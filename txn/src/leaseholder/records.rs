@@ -1,14 +1,19 @@
 //! Transaction records at the anchor's leaseholder: staging, final states, pushes, recovery (C5, C6, C7).
 //!
-//! Each is a compare-and-set: latch the record, read it, decide, propose. What decides is a function of the record alone.
+//! Each is a compare-and-set: latch the record, read it, decide, propose.
+//!
+//! **(C12) A record that alone commits its transaction leaves PENDING only above the closed timestamp of its range.** So a replica with such a record
+//! still pending, or absent, proves that the transaction has not committed at or below its closed timestamp. Recovery from a lost majority relies on
+//! that (`offline`). From cluster version 10; `tests/model/src/closed_record.rs` is the model.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_clock::Timestamp;
 use meridian_clock::controls::{self, Control};
+use meridian_replication::api::Lease;
 use meridian_storage::mvcc::{self, AttemptId};
-use meridian_storage::{Batch, Key, Span};
+use meridian_storage::{Batch, Key, Span, Version};
 
 use super::Leaseholders;
 use super::range::{After, Blocked, LatchGuard, RangeState};
@@ -94,14 +99,11 @@ impl Leaseholders {
     ) -> Result<Outcome, Blocked> {
         let now = self.clock.now().latest;
         state.lease_at(at)?;
-        self.decide(state, anchor, header.attempt, |old| {
-            let min_ts = old.as_ref().map_or(Timestamp::ZERO, |r| r.min_ts);
-            match old.map(|r| r.status) {
-                Some(Status::Aborted) => Err(taken_for_dead(anchor)),
-                Some(Status::Committed { at }) => Ok(Decision::Keep(Response::Committed(at))),
-                _ if min_ts > at => Ok(Decision::Keep(Response::Pushed(min_ts))),
-                _ => Ok(Decision::Write(Record { status: Status::Committed { at }, min_ts, heartbeat: now }, Response::Committed(at))),
-            }
+        self.decide_above_closed(state, anchor, header.attempt, |old, min_ts| match old.map(|r| r.status) {
+            Some(Status::Aborted) => Err(taken_for_dead(anchor)),
+            Some(Status::Committed { at }) => Ok(Decision::Keep(Response::Committed(at))),
+            _ if min_ts > at => Ok(Decision::Keep(Response::Pushed(min_ts))),
+            _ => Ok(Decision::Write(Record { status: Status::Committed { at }, min_ts, heartbeat: now }, Response::Committed(at))),
         })
     }
 
@@ -114,8 +116,8 @@ impl Leaseholders {
         anchor: &Key,
     ) -> Result<Outcome, Blocked> {
         let now = self.clock.now().latest;
-        self.decide(state, anchor, header.attempt, |old| {
-            let min_ts = old.as_ref().map_or(at, |record| record.min_ts.max(at));
+        self.decide_above_closed(state, anchor, header.attempt, |old, min_ts| {
+            let min_ts = min_ts.max(at);
             match old.map(|record| record.status) {
                 Some(Status::Aborted) => Err(taken_for_dead(anchor)),
                 Some(Status::Committed { at }) => Ok(Decision::Keep(Response::Committed(at))),
@@ -267,7 +269,42 @@ impl Leaseholders {
         decision: impl FnOnce(Option<Record>) -> Result<Decision, Blocked>,
     ) -> Result<Outcome, Blocked> {
         let lease = state.lease_at(Timestamp::ZERO)?;
-        let latches = self.latch_record(state, anchor, attempt)?;
+        self.decide_latched((lease, self.latch_record(state, anchor, attempt)?), anchor, attempt, decision)
+    }
+
+    /// [`Self::decide`], with the least timestamp at which the record may commit (C7, C12).
+    fn decide_above_closed(
+        &self,
+        state: &Arc<RangeState>,
+        anchor: &Key,
+        attempt: AttemptId,
+        decision: impl FnOnce(Option<Record>, Timestamp) -> Result<Decision, Blocked>,
+    ) -> Result<Outcome, Blocked> {
+        let lease = state.lease_at(Timestamp::ZERO)?;
+        let (mut latches, mut floor) = (self.latch_record(state, anchor, attempt)?, Timestamp::ZERO);
+        if self.router().is_some_and(|cluster| cluster.has_version(Version::LARGE_CLUSTERS)) {
+            let mut inner = state.lock();
+            // The low-water mark covers what earlier leaseholders have closed (L2).
+            floor = state.above_closed(&mut inner).max(inner.tscache.low().next());
+            inner.begin_write(&mut latches, floor);
+        }
+        self.decide_latched((lease, latches), anchor, attempt, |old| {
+            let min_ts = match &old {
+                Some(Record { status: Status::Validating, min_ts, .. }) => *min_ts,
+                Some(record) => record.min_ts.max(floor),
+                None => floor,
+            };
+            decision(old, min_ts)
+        })
+    }
+
+    fn decide_latched(
+        &self,
+        (lease, latches): (Lease, LatchGuard),
+        anchor: &Key,
+        attempt: AttemptId,
+        decision: impl FnOnce(Option<Record>) -> Result<Decision, Blocked>,
+    ) -> Result<Outcome, Blocked> {
         let mut batch = Batch::new();
         let mut old = self.load(anchor, attempt)?;
         // H2. By C5 the answer may tell of the commit only once the record is durable.

@@ -216,6 +216,11 @@ impl TimestampCache {
         }
     }
 
+    /// The mark under everything.
+    pub fn low(&self) -> Timestamp {
+        self.low
+    }
+
     /// Raises the mark under everything.
     pub fn raise_low(&mut self, low: Timestamp) {
         self.low = self.low.max(low);

@@ -583,7 +583,7 @@ fn close_keys(state: &RangeState, keys: &[Key], at: Timestamp) -> Result<(), Blo
     Ok(())
 }
 
-fn too_old(read_ts: Timestamp) -> KvError {
+pub(super) fn too_old(read_ts: Timestamp) -> KvError {
     let message = format!(
         "a transaction that reads at {read_ts} is too old to commit here: what it may have written already could have been collected"
     );

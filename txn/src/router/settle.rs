@@ -111,6 +111,10 @@ impl Router {
 }
 
 impl Cluster for Router {
+    fn has_version(&self, version: meridian_storage::Version) -> bool {
+        self.all_know(version)
+    }
+
     fn nodes(&self) -> Vec<NodeInfo> {
         Router::nodes(self)
     }

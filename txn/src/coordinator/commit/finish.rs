@@ -79,7 +79,7 @@ impl Txn {
 
 async fn finish(gateway: &Arc<Gateway>, attempt: AttemptId, anchor: &Key, written: Written, at: Option<Timestamp>) -> Result<(), KvError> {
     let Written { keys, many, mut spans, under_way, hands_over } = written;
-    let router: &Arc<Router> = &gateway.router;
+    let (router, has_early_intents): (&Arc<Router>, _) = (&gateway.router, !spans.is_empty());
     let header = Header { attempt, read_ts: Timestamp::ZERO };
     let mut backoff = Backoff::new();
     if controls::off(Control::RecordFirst) {
@@ -118,8 +118,10 @@ async fn finish(gateway: &Arc<Gateway>, attempt: AttemptId, anchor: &Key, writte
         futures::future::join_all(under_way).await;
         resolve_spans(router, &header, &spans, at).await?;
     }
-    if at.is_some() {
-        gateway.forget_behind(anchor.clone(), attempt);
+    match at {
+        Some(_) if has_early_intents => gateway.forget_later(anchor.clone(), attempt),
+        Some(_) => gateway.forget_behind(anchor.clone(), attempt),
+        None => {}
     }
     Ok(())
 }

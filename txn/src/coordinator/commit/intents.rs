@@ -43,6 +43,13 @@ struct Asked {
     stages: bool,
 }
 
+impl Commit<'_> {
+    /// Whether the record alone commits, after all intents are in place.
+    pub(super) fn is_by_record(&self) -> bool {
+        self.after_bulk_load || self.writes.iter().map(|write| write.key.len() + 2).sum::<usize>() > STAGED_KEYS_BYTES
+    }
+}
+
 impl Txn {
     /// One round: asks for all intents that are missing, and for the record.
     pub(super) async fn write_intents(
@@ -55,8 +62,7 @@ impl Txn {
     ) -> Result<Round, KvError> {
         self.enter();
         let intents = progress.begin_intents(commit.writes.len());
-        let listed: usize = commit.writes.iter().map(|write| write.key.len() + 2).sum();
-        let by_record = commit.after_bulk_load || listed > STAGED_KEYS_BYTES;
+        let by_record = commit.is_by_record();
         let delegation = delegation.zip(groups.first().map(|(route, _)| route.clone()));
         let parts = self.parts(groups, commit, at, by_record || intents.is_staged_at(at), intents);
         self.went(parts.iter().map(|part| &part.route));

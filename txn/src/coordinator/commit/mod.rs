@@ -273,7 +273,10 @@ impl Txn {
                     tracing::debug!(attempt = ?self.attempt, %at, %to, pushes, "a commit was pushed");
                     // Readers that keep pushing would outrun every round: from the second push on aim ahead of them. The reply rule waits it out.
                     at = to;
-                    if commit.has_spilled && pushes == 0 {
+                    // C12: the closed timestamp would overtake a record that stays pending during a long validation.
+                    let is_overtaken =
+                        !commit.has_spilled && pushes == 1 && commit.is_by_record() && router.all_know(Version::LARGE_CLUSTERS);
+                    if commit.has_spilled && pushes == 0 || is_overtaken {
                         at = Box::pin(self.begin_validation(anchor, to)).await?;
                     } else if pushes > 0 {
                         at = at.max(self.gateway.clock.now().latest.plus(AIM_AHEAD * (1 << pushes.min(6))));

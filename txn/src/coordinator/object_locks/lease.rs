@@ -60,7 +60,7 @@ pub(in crate::coordinator) async fn wait_for_lease(gateway: &Arc<Gateway>) -> Re
             return Err(KvError::Unavailable("this gateway cannot renew its lease: the catalog's range does not answer".into()));
         }
         match &*locks.renewal_error.lock() {
-            None | Some(KvError::Retry { .. } | KvError::Deadlock { .. } | KvError::Ambiguous(_)) => {}
+            None | Some(KvError::Retry { .. } | KvError::Deadlock { .. } | KvError::Ambiguous(_) | KvError::TimestampOutOfRange(_)) => {}
             Some(error) => return Err(error.clone()),
         }
     }
