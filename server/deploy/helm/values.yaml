@@ -57,8 +57,26 @@ shutdown:
 service:
   type: ClusterIP
 
+# A Secret whose key `key` encrypts the stores: --encryption-key.
+encryptionKeySecret: ""
+
+backup:
+  # An existing volume claim that all nodes can mount (ReadWriteMany): --backup-dir.
+  claimName: ""
+  # A Secret whose key `s3.conf` lists the buckets: --backup-s3-config.
+  s3ConfigSecret: ""
+  # A Secret whose key `key` encrypts the backups: --backup-key-file.
+  keySecret: ""
+
+# An existing service account of the nodes, for instance one with a web identity for S3. Empty: the namespace's default.
+serviceAccountName: ""
+
 # More flags of `meridian start`.
 extraArgs: []
+# More variables, volumes and mounts of the nodes' container, in Kubernetes' own form.
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
 podAnnotations: {}
 nodeSelector: {}
 tolerations: []

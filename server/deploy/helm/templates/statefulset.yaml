@@ -1,4 +1,10 @@
 {{- $tiers := compact (list .Values.locality.tiers (ternary "zone=$(ZONE)" "" .Values.locality.zoneFromPodLabel)) -}}
+{{- /* `helm upgrade --reuse-values` leaves out the values that an earlier chart did not have. */ -}}
+{{- $backup := .Values.backup | default dict -}}
+{{- $secretFiles := list
+  (dict "flag" "encryption-key" "secret" .Values.encryptionKeySecret "file" "key")
+  (dict "flag" "backup-s3-config" "secret" $backup.s3ConfigSecret "file" "s3.conf")
+  (dict "flag" "backup-key-file" "secret" $backup.keySecret "file" "key") -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -30,6 +36,9 @@ spec:
       annotations: {{ toJson .Values.podAnnotations }}
     spec:
       {{- include "meridian.pod" . | nindent 6 }}
+      {{- with .Values.serviceAccountName }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: {{ add .Values.shutdown.delaySeconds .Values.shutdown.drainSeconds 30 }}
       affinity:
@@ -64,6 +73,12 @@ spec:
             {{- if .Values.rootPasswordSecret }}
             - --root-password-file=/etc/meridian/root/password
             {{- end }}
+            {{- range $secretFiles }}{{ if .secret }}
+            - --{{ .flag }}=/etc/meridian/{{ .flag }}/{{ .file }}
+            {{- end }}{{ end }}
+            {{- if $backup.claimName }}
+            - --backup-dir=/var/lib/meridian-backups
+            {{- end }}
             {{- range .Values.extraArgs }}
             - {{ quote . }}
             {{- end }}
@@ -73,6 +88,9 @@ spec:
             {{- if .Values.locality.zoneFromPodLabel }}
             - name: ZONE
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+            {{- end }}
+            {{- range .Values.extraEnv }}
+            - {{ toJson . }}
             {{- end }}
           ports:
             - {name: sql, containerPort: 26257}
@@ -102,6 +120,15 @@ spec:
             {{- if .Values.rootPasswordSecret }}
             - {name: root-password, mountPath: /etc/meridian/root, readOnly: true}
             {{- end }}
+            {{- range $secretFiles }}{{ if .secret }}
+            - {name: {{ .flag }}, mountPath: /etc/meridian/{{ .flag }}, readOnly: true}
+            {{- end }}{{ end }}
+            {{- if $backup.claimName }}
+            - {name: backups, mountPath: /var/lib/meridian-backups}
+            {{- end }}
+            {{- range .Values.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
       volumes:
         {{- if .Values.tls.enabled }}
         {{- include "meridian.certificatesVolume" . | nindent 8 }}
@@ -109,6 +136,17 @@ spec:
         {{- if .Values.rootPasswordSecret }}
         - name: root-password
           secret: {secretName: {{ quote .Values.rootPasswordSecret }}, defaultMode: 288}
+        {{- end }}
+        {{- range $secretFiles }}{{ if .secret }}
+        - name: {{ .flag }}
+          secret: {secretName: {{ quote .secret }}, defaultMode: 288}
+        {{- end }}{{ end }}
+        {{- with $backup.claimName }}
+        - name: backups
+          persistentVolumeClaim: {claimName: {{ quote . }}}
+        {{- end }}
+        {{- range .Values.extraVolumes }}
+        - {{ toJson . }}
         {{- end }}
   volumeClaimTemplates:
     - metadata:
