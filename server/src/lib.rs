@@ -38,6 +38,8 @@ pub mod advice;
 pub mod audit;
 pub mod auth;
 mod backup;
+#[doc(hidden)]
+pub use backup::simulation as backup_simulation;
 pub mod cert;
 mod changes;
 pub mod check;

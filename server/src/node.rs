@@ -151,7 +151,7 @@ impl Node {
         if identity.node == FOUNDER {
             on.tasks.spawn(bootstrap_catalog(database.clone()));
         }
-        on.tasks.spawn(meridian_sql::session::upkeep::run(database.clone()));
+        meridian_sql::session::upkeep::start(&database, &on.tasks);
         meridian_sql::session::logical_replication::start(&database, Arc::new(crate::changes::client::NetworkConnector), &on.tasks);
         Ok(Node { identity, store, registry, kv, database, queue, tasks: on.tasks })
     }

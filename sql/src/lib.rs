@@ -12,6 +12,7 @@
 //!   procedural      PL/pgSQL
 //!   system_catalog  pg_catalog and information_schema
 //!   ddl             schema changes
+//!   jobs            background jobs: records, scheduler and runner; not re-exported
 //!   session         one client's state; what `server` talks to
 //! ```
 //! Each depends only on those above it in this list. The first three do not depend on the transaction layer.

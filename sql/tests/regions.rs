@@ -352,7 +352,7 @@ fn large_values_are_placed_with_their_rows() {
         of_chunks.for_each(|(start, _)| txn.delete(span_config_key(start)).unwrap());
         txn.commit().await.unwrap();
         assert!(wishes(&gateways).await != stored);
-        gateways.start_upkeep(1);
+        gateways.start_upkeep(0);
         tokio::time::sleep(Duration::from_secs(2)).await;
         assert!(wishes(&gateways).await == stored);
     });
@@ -381,7 +381,7 @@ fn global_tables_have_voters_in_all_regions() {
         let mut txn = gateways.nodes[0].begin(TxnOptions::default());
         txn.put(span_config_key(&start), at_home.to_stored(), meridian_txn::api::Expect::AsRead).unwrap();
         txn.commit().await.unwrap();
-        gateways.start_upkeep(1);
+        gateways.start_upkeep(0);
         tokio::time::sleep(Duration::from_secs(2)).await;
         assert!(wishes(&gateways).await == stored);
     });

@@ -339,3 +339,25 @@ fn steady_writers_do_not_starve_a_schema_change() {
         }
     });
 }
+
+#[test]
+fn statistics_and_function_bodies_keep_what_they_use() {
+    simulated(async {
+        let gateways = Gateways::start(1).await;
+        let mut client = gateways.client(0).await;
+        client.all("create table t (a int, b int); create type e as enum ('a'); create collation c from \"C\"").await;
+        client
+            .all("create function k(int) returns int immutable return $1; create function f(text) returns bool return $1 collate c < 'a'")
+            .await;
+        client.all("create statistics s1 on (k(a)), b from t; create statistics s2 on (case when a > 0 then 'a'::e end), b from t").await;
+        for statement in ["drop function k", "drop type e", "drop collation c"] {
+            assert_eq!(client.run(statement).await.expect_err(statement).code.as_str(), "2BP01");
+        }
+        client.all("drop function k cascade; drop type e cascade; drop function f; drop collation c").await;
+        assert!(client.run("select stxname from pg_statistic_ext").await.unwrap().is_empty());
+        client
+            .all("create schema s; create collation s.c from \"C\"; create function s.f(text) returns bool return $1 collate s.c < 'a'")
+            .await;
+        client.all("drop schema s cascade").await;
+    });
+}

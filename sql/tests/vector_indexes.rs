@@ -106,6 +106,86 @@ fn a_filter_does_not_shorten_the_result_and_changes_are_seen_at_once() {
     });
 }
 
+/// 4,000 rows with a trained index, and a gateway that runs jobs.
+async fn indexed() -> (Gateways, Client) {
+    let gateways = Gateways::start(5).await;
+    gateways.start_upkeep(0);
+    let mut client = gateways.client(0).await;
+    client.all(&format!("{TABLE}; {}; create index on item using hnsw (v vector_l2_ops); analyze item", fill(1, 4000))).await;
+    (gateways, client)
+}
+
+#[test]
+fn pages_by_offset_are_the_parts_of_one_result() {
+    simulated(async {
+        let (_gateways, mut client) = indexed().await;
+        client.all("set hnsw.ef_search = 2").await;
+        for to in 1..15 {
+            let (query, mut pages) = (nearest("true", "<->", to), Vec::new());
+            for offset in [0, 10, 20] {
+                pages.extend(client.run(&format!("{query} offset {offset}")).await.unwrap());
+            }
+            assert!(reads_index(&mut client, &format!("{query} offset 20")).await);
+            let mut whole = client.run(&query.replace("limit 10", "limit 30")).await.unwrap();
+            [&mut pages, &mut whole].into_iter().for_each(|rows| rows.sort());
+            assert_eq!(pages, whole);
+        }
+    });
+}
+
+async fn requests(client: &mut Client, query: &str) -> u32 {
+    let plan = client.run(&format!("explain (analyze) {query}")).await.unwrap().concat().join(" ");
+    plan.split(' ').find_map(|word| word.strip_prefix("local=")).unwrap().parse().unwrap()
+}
+
+#[test]
+fn only_an_upper_bound_on_its_own_distance_ends_a_search() {
+    simulated(async {
+        let (_gateways, mut client) = indexed().await;
+        client.all("set hnsw.ef_search = 2").await;
+        let vectors = client.run("select v from item where id in (7, 8) order by id").await.unwrap().concat();
+        let [own, other] = [0, 1].map(|at| format!("(v <-> '{}')", vectors[at]));
+        for condition in [format!("{own} > 1.5"), format!("{own} * -1 < -1.5"), format!("{other} < 1")] {
+            let query = nearest(&condition, "<->", 7);
+            assert!(reads_index(&mut client, &query).await);
+            assert_eq!(client.run(&query).await.unwrap().len(), 10, "{condition}");
+        }
+        for condition in [format!("{own} < 0.001"), format!("1 - {own} / 2 >= 0.9995"), format!("-0.001 < -{own}")] {
+            let query = nearest(&condition, "<->", 7);
+            assert!(reads_index(&mut client, &query).await);
+            assert_eq!(client.run(&query).await.unwrap(), [["7"]]);
+            // The search does not recognize a bound inside `abs`.
+            let unbounded = requests(&mut client, &query.replace(&own, &format!("abs{own}"))).await;
+            let bounded = requests(&mut client, &query).await;
+            assert!(bounded * 2 < unbounded, "{condition}: {bounded} and {unbounded} requests");
+        }
+    });
+}
+
+#[test]
+fn analyze_rebuilds_an_index_whose_vectors_have_changed_and_open_transactions_still_write() {
+    simulated(async {
+        let (gateways, mut client) = indexed().await;
+        let rebuilds = "select status from meridian_jobs where job_type = 'VECTOR INDEX REBUILD'";
+        assert!(client.run(rebuilds).await.unwrap().is_empty());
+        client.all("update item set v = v * '[-1,1,-1,1,-1,1,-1,1]'").await;
+        let (mut searcher, mut writer) = (gateways.client(1).await, gateways.client(2).await);
+        searcher.all(&format!("begin isolation level repeatable read; {}", nearest("true", "<->", 7))).await;
+        writer.all("begin isolation level serializable; select kind from item where id = 2").await;
+        client.all("vacuum analyze item").await;
+        assert_eq!(client.run(rebuilds).await.unwrap(), [["succeeded"]]);
+
+        let far = "select id from item order by v <-> '[5,5,5,5,5,5,5,5]' limit 1";
+        searcher.all("savepoint s; delete from item where id = 4; rollback to s; delete from item where id = 3").await;
+        searcher.all("update item set v = '[5,5,5,5,5,5,5,4]' where id = 1").await;
+        assert_eq!(searcher.run(far).await.unwrap(), [["1"]]);
+        searcher.all("commit").await;
+        writer.all("update item set v = '[0,0,0,0,0,0,0,0]' where id = 2; commit").await;
+        assert_eq!(client.run(far).await.unwrap(), [["1"]]);
+        assert_consistent(&mut client).await;
+    });
+}
+
 #[test]
 fn an_index_of_an_empty_table_gets_centroids_when_the_table_has_grown() {
     simulated(async {

@@ -1,12 +1,19 @@
 //! Backups, restores and dumps of the past, with real processes. `scripts/verify backup` does the same under TPC-C.
 
 mod archive;
+mod bucket;
 mod database;
 mod encryption;
 mod faults;
+mod health;
+mod jobs;
+mod lagging;
 mod past;
 mod regions;
+mod rescue;
 mod s3;
+mod s3_faults;
+mod timelines;
 
 use std::path::Path;
 use std::process::Command;

@@ -46,6 +46,7 @@ fn an_operator_diagnoses_a_cluster() -> Result<()> {
     a_missing_index_is_named(&browser, &mut client)?;
     a_blocking_transaction_is_named_and_terminated(&browser)?;
     the_data_page_shows_tables_and_ranges(&browser)?;
+    a_failing_job_is_shown_and_paused(&browser, &mut client)?;
     a_lost_majority_is_shown(&browser, &cluster)?;
     browser.ensure_no_errors()
 }
@@ -112,6 +113,17 @@ fn the_data_page_shows_tables_and_ranges(browser: &Browser) -> Result<()> {
     browser.click("<script>")?;
     browser.wait_for(&["CREATE TABLE", r#""<img src=x>" integer"#, "Replicas"])?;
     ensure_no_injected_elements(browser)
+}
+
+fn a_failing_job_is_shown_and_paused(browser: &Browser, client: &mut Client) -> Result<()> {
+    run(client, r#"CREATE EXTENSION pg_cron; SELECT cron.schedule('<script>', '5 seconds', 'TABLE "<img src=y>"')"#)?;
+    browser.click("Jobs")?;
+    browser.wait_for(&["is failing: cron job 1: <script>", r#"relation "<img src=y>" does not exist"#])?;
+    ensure_no_injected_elements(browser)?;
+    // Failing jobs come first.
+    browser.click("Pause")?;
+    browser.wait_for(&["is now pause", "Resume"])?;
+    run(client, "DO $$ BEGIN ASSERT (SELECT status LIKE 'pause%' FROM meridian_jobs WHERE job_type = 'SCHEDULED SQL'); END $$")
 }
 
 fn a_lost_majority_is_shown(browser: &Browser, cluster: &LocalCluster) -> Result<()> {

@@ -40,7 +40,7 @@ recorded_seeds! {
     record_first: RecordFirst, 1;
     recovery_cas: RecoveryCas, 5;
     prevention: Prevention, 6;
-    push_record: PushRecord, 35;
+    push_record: PushRecord, 50;
     replay: Replay, 1;
     seen_versions: SeenVersions, 6;
     lease_promise: LeasePromise, 1;

@@ -118,6 +118,10 @@ async fn one_lagging_node_of_three_gives_a_consistent_and_recent_cluster() -> Re
     )?;
     wait_for_one_replica(first, "alone")?;
     sql(first, "CREATE TABLE parent (id serial PRIMARY KEY); CREATE TABLE child (id int PRIMARY KEY REFERENCES parent)")?;
+    // Its spilled intents are older than all of the writer's commits, and it stays open.
+    let batch = connect(&first.url()).await.map_err(anyhow::Error::msg)?;
+    batch.batch_execute("CREATE TABLE batch (n int PRIMARY KEY, s text)").await?;
+    batch.batch_execute("BEGIN; INSERT INTO batch SELECT g, repeat('x', 1000) FROM generate_series(1, 24000) g").await?;
     let writer = tokio::spawn(write_pairs(first.url()));
     sql(first, "ALTER TABLE child SPLIT AT VALUES (1), (20)")?;
     tokio::time::sleep(SETTLING + Duration::from_secs(3)).await;
@@ -131,6 +135,7 @@ async fn one_lagging_node_of_three_gives_a_consistent_and_recent_cluster() -> Re
     let settled = commits.iter().filter(|commit| **commit + SETTLING < paused).count();
     ensure!(0 < settled && settled <= recovered && recovered < commits.len(), "{recovered} of {}; {settled} were old", commits.len());
     assert_eq!(sql(&server, "SELECT count(*) FROM child")?, recovered.to_string());
+    assert_eq!(sql(&server, "SELECT count(*) FROM batch")?, "0");
     assert_eq!(sql(&server, "SELECT count(*), nextval('parent_id_seq') > (SELECT max(id) FROM parent) FROM quiet")?, "100|t");
     Ok(())
 }

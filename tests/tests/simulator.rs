@@ -231,3 +231,25 @@ mod controls_of_regions {
         all_right(["regional_tenants", "regional_keys", "regional_payments"].map(plan).into());
     }
 }
+
+#[cfg(debug_assertions)]
+#[test]
+fn jobs_outlive_their_owners_and_need_their_fence() {
+    let overrides = Overrides { sql: true, scenarios: Some(vec!["jobs".into()]), ..Overrides::default() };
+    assert_needs(meridian_clock::controls::Mechanism::JobFence, 2, overrides, "triggers fire once");
+}
+
+#[cfg(debug_assertions)]
+#[test]
+fn restores_equal_their_source_and_need_the_spans_of_each_layer() {
+    let overrides = Overrides { sql: true, scenarios: Some(vec!["backups".into()]), ..Overrides::default() };
+    assert_needs(meridian_clock::controls::Mechanism::LayerCoverage, 1, overrides, "one of its ranges was away");
+}
+
+/// In this seed the archive is stopped while it has a hole before its newest full backup.
+#[cfg(feature = "sql")]
+#[test]
+fn the_last_increment_of_an_archive_closes_its_holes() {
+    let overrides = Overrides { sql: true, scenarios: Some(vec!["backups".into()]), ..Overrides::default() };
+    all_right(vec![Plan::with(381, overrides)]);
+}

@@ -38,6 +38,10 @@ pub enum Mechanism {
     GlobalParentLocks,
     /// A commit above the snapshot of a unique check in another region validates that key. Off: it relies on the lock alone.
     AbsentKeyValidation,
+    /// J1: the commits of a job validate its owner. Off: a former owner commits until it notices.
+    JobFence,
+    /// B4: a layer of a backup names the spans that it has, and the archiver copies the others later. Off: it claims all of them.
+    LayerCoverage,
 }
 
 impl Mechanism {
@@ -57,6 +61,8 @@ impl Mechanism {
         Mechanism::KeyClaims,
         Mechanism::GlobalParentLocks,
         Mechanism::AbsentKeyValidation,
+        Mechanism::JobFence,
+        Mechanism::LayerCoverage,
     ];
 
     /// All of them.

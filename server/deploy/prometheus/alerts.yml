@@ -244,3 +244,21 @@ groups:
         annotations:
           summary: "The backup archive of {{ $labels.job }} lacks the last {{ $value | humanizeDuration }}."
           runbook: "Run meridian backup archive status. Check the free space of the target, and that the nodes see it."
+
+      - alert: MeridianJobFailing
+        expr: max by (job) (max_over_time(meridian_jobs_failing[1m])) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} background jobs of {{ $labels.job }} are failing."
+          runbook: "SHOW JOBS has the errors. After the repair, RESUME JOB retries at once."
+
+      - alert: MeridianJobOverdue
+        expr: max by (job) (max_over_time(meridian_jobs_overdue[1m])) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} background jobs of {{ $labels.job }} are due and do not start."
+          runbook: "SHOW JOBS lists the running jobs of the same type, which may occupy all slots."

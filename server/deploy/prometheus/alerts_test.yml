@@ -259,6 +259,10 @@ tests:
         values: 0x14 2x15
       - series: 'meridian_backup_archive_age_seconds{job="meridian", instance="a"}'
         values: 2x14 62+60x15
+      - series: 'meridian_jobs_failing{job="meridian", instance="a"}'
+        values: 0x9 1x20
+      - series: 'meridian_jobs_overdue{job="meridian", instance="a"}'
+        values: 0x14 1x15
     promql_expr_test:
       - expr: group by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 14m
@@ -272,3 +276,5 @@ tests:
           - {labels: '{alertname="MeridianCertificateExpiring"}', value: 1}
           - {labels: '{alertname="MeridianAuditLogBlocked"}', value: 1}
           - {labels: '{alertname="MeridianBackupArchiveBehind"}', value: 1}
+          - {labels: '{alertname="MeridianJobFailing"}', value: 1}
+          - {labels: '{alertname="MeridianJobOverdue"}', value: 1}

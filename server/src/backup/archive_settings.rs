@@ -21,9 +21,8 @@ use meridian_storage::key::CLUSTER_PREFIX;
 use meridian_txn::System;
 use serde::{Deserialize, Serialize};
 
-use super::archive::unavailable;
 use super::flags::BackupFlags;
-use super::store;
+use super::{store, unavailable};
 
 const HISTORY_ROW: Key = Key::from_static(&[CLUSTER_PREFIX, b'a', b'h']);
 /// The history keeps the settings of this many targets.

@@ -10,6 +10,7 @@ use meridian_client::gateway::{Gateway, explain};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, SimpleQueryMessage};
 
+use super::drill::{self, DrillOptions};
 use super::protocol::{DatabaseChoice, OUTPUT, PREFIX, Request};
 use crate::advice::unreached;
 use crate::serve::flags;
@@ -28,10 +29,25 @@ pub(crate) struct RestoreOptions {
     /// Restores the database under this name.
     #[arg(long = "as", value_name = "NAME", requires = "database")]
     new_name: Option<String>,
+    /// Timeline to restore, as `meridian backup list` numbers them. The default is the latest one that had begun at the restored time.
+    #[arg(long, value_name = "NUMBER")]
+    timeline: Option<usize>,
+    /// For `meridian backup drill`.
+    #[arg(long, hide = true)]
+    ignore_placement: bool,
 }
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum BackupCommand {
+    #[command(flatten)]
+    OnNode(NodeCommand),
+    /// Restores a target into a temporary node on this host, runs `meridian check` there, and reports how long both took.
+    Drill(DrillOptions),
+}
+
+/// The commands that a running node carries out.
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum NodeCommand {
     /// Backs up the whole cluster while it runs.
     Create {
         #[command(flatten)]
@@ -46,6 +62,14 @@ pub(crate) enum BackupCommand {
     Verify(Source),
     /// Re-encrypts the backups in a target with the node's first key, so that they no longer need the other keys.
     RotateKey(Source),
+    /// Lets backups continue in a target after the cluster was started from a copy of its data. Earlier backups stay restorable.
+    NewTimeline {
+        /// Backup target: s3://BUCKET/PREFIX, or a directory in the node's --backup-dir, as a relative path or a file:// URL.
+        #[arg(long, value_name = "TARGET")]
+        to: String,
+        #[command(flatten)]
+        connection: Connection,
+    },
     /// Manages the continuous archive, for point-in-time recovery.
     #[command(subcommand)]
     Archive(ArchiveCommand),
@@ -109,32 +133,41 @@ fn regional_target(text: &str) -> Result<(String, String), &'static str> {
 }
 
 pub(crate) async fn backup(command: BackupCommand) -> Result<()> {
-    let (connection, request) = command.into_request();
+    let (connection, request) = match command {
+        BackupCommand::OnNode(command) => command.into_request(),
+        BackupCommand::Drill(options) => return drill::run(options).await,
+    };
     send(&connection.connect().await?, &request, connection.quiet).await
 }
 
 pub(crate) async fn restore(options: RestoreOptions) -> Result<()> {
-    let RestoreOptions { source: Source { from, connection }, at, database, new_name } = options;
+    let RestoreOptions { source: Source { from, connection }, at, database, new_name, timeline, ignore_placement } = options;
     let client = connection.connect().await?;
     let unix_micros = match at {
         Some(time) => Some(parse_time(&client, &time).await?),
         None => None,
     };
     let database = database.map(|name| DatabaseChoice { new_name: new_name.unwrap_or_else(|| name.clone()), name });
-    send(&client, &Request::Restore { target: from, unix_micros, database }, connection.quiet).await
+    send(
+        &client,
+        &Request::Restore { target: from, unix_micros, database, timeline, ignores_placement: ignore_placement },
+        connection.quiet,
+    )
+    .await
 }
 
-impl BackupCommand {
+impl NodeCommand {
     fn into_request(self) -> (Connection, Request) {
         match self {
-            BackupCommand::Create { destination: Destination { to, regional_targets, connection }, incremental } => (
+            NodeCommand::Create { destination: Destination { to, regional_targets, connection }, incremental } => (
                 connection,
                 Request::Create { target: to, regional_targets: regional_targets.into_iter().collect(), is_incremental: incremental },
             ),
-            BackupCommand::List(Source { from, connection }) => (connection, Request::List { target: from }),
-            BackupCommand::Verify(Source { from, connection }) => (connection, Request::Verify { target: from }),
-            BackupCommand::RotateKey(Source { from, connection }) => (connection, Request::RotateKey { target: from }),
-            BackupCommand::Archive(ArchiveCommand::Start {
+            NodeCommand::List(Source { from, connection }) => (connection, Request::List { target: from }),
+            NodeCommand::Verify(Source { from, connection }) => (connection, Request::Verify { target: from }),
+            NodeCommand::RotateKey(Source { from, connection }) => (connection, Request::RotateKey { target: from }),
+            NodeCommand::NewTimeline { to, connection } => (connection, Request::NewTimeline { target: to }),
+            NodeCommand::Archive(ArchiveCommand::Start {
                 destination: Destination { to, regional_targets, connection },
                 full_every,
                 retention,
@@ -142,8 +175,8 @@ impl BackupCommand {
                 connection,
                 Request::StartArchive { target: to, regional_targets: regional_targets.into_iter().collect(), full_every, retention },
             ),
-            BackupCommand::Archive(ArchiveCommand::Stop(connection)) => (connection, Request::StopArchive),
-            BackupCommand::Archive(ArchiveCommand::Status(connection)) => (connection, Request::ArchiveStatus),
+            NodeCommand::Archive(ArchiveCommand::Stop(connection)) => (connection, Request::StopArchive),
+            NodeCommand::Archive(ArchiveCommand::Status(connection)) => (connection, Request::ArchiveStatus),
         }
     }
 }

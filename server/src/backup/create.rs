@@ -1,39 +1,28 @@
-//! Writes one layer: reads the versions of all ranges at one timestamp, and stores them in chunks.
+//! Writes a layer with all spans: a full backup, or an increment that a user has asked for.
+//!
+//! The nodes copy in rounds. After each, a job stores a *checkpoint*: a file with the chunks so far. Its name is in the job's record, so a cluster
+//! that starts from a copy of its data never continues with chunks of another history.
 
-use std::sync::Arc;
+use std::collections::BTreeSet;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD as BASE64;
-use bytes::Bytes;
-use futures::future::BoxFuture;
-use futures::stream::{self, BoxStream, FuturesUnordered, StreamExt, TryStreamExt};
-use meridian_sql::catalog::backup::{counter_spans, metadata_spans, table_span};
-use meridian_sql::error::Result;
+use meridian_sql::catalog::backup::counter_spans;
+use meridian_sql::error::{Result, SqlState};
+use meridian_sql_jobs::Run;
 use meridian_storage::mvcc::{Export, Selection};
-use meridian_storage::{Key, Span};
 use meridian_txn::api::{Kv, KvError, KvTxn, TxnOptions};
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
-use super::chunks::{ChunkWriter, Pending};
-use super::layer::{self, LayerId, Manifest};
+use super::chunks::{ChunkWriter, Written};
+use super::keys::Key;
+use super::layer::{self, Layer, LayerId};
+use super::layer_writer::LayerWriter;
 use super::progress::Progress;
-use super::target::Target;
+use super::spans::SpanSet;
+use super::target::{Target, if_present, to_json};
 use super::time::Millis;
-use super::{Cluster, in_task, residency, with_retries};
-
-/// Ranges that are read, compressed and written at the same time.
-const PARALLEL_RANGES: usize = 8;
-
-/// The spans of the ranges that hold tables. Reads need not follow the present borders, so these may be outdated.
-pub(super) async fn table_ranges(kv: &dyn Kv) -> Result<Vec<Span>> {
-    let ranges = with_retries(|| kv.ranges(table_span())).await?;
-    let tables = table_span();
-    let mut starts: Vec<Key> = ranges.into_iter().map(|range| range.descriptor.span.start).filter(|start| tables.contains(start)).collect();
-    starts.push(tables.start);
-    starts.sort_unstable();
-    starts.dedup();
-    let ends = starts.iter().skip(1).cloned().chain([tables.end]);
-    Ok(starts.iter().cloned().zip(ends).map(|(start, end)| Span { start, end }).collect())
-}
+use super::timeline::{self, Timeline};
+use super::{compute, file, with_retries};
 
 /// Keeps garbage collection below `at` until it is dropped.
 pub(super) fn protect(kv: &dyn Kv, at: Millis) -> Box<dyn KvTxn> {
@@ -50,98 +39,148 @@ pub(super) async fn is_kept(kv: &dyn Kv, at: Millis) -> Result<bool> {
     }
 }
 
-/// The pages of an export, in order.
-fn pages(kv: Arc<dyn Kv>, first: Export) -> BoxStream<'static, Result<Bytes>> {
-    let read = move |next: Option<Export>| {
-        let kv = kv.clone();
-        in_task(async move {
-            let Some(export) = next else { return Ok(None) };
-            let page = with_retries(|| kv.export(&export)).await?;
-            Ok(Some((page.versions, page.rest)))
-        })
-    };
-    stream::try_unfold(Some(first), read).boxed()
+/// The checkpoint in a job's record.
+#[derive(Serialize, Deserialize)]
+pub(super) struct CheckpointName {
+    pub layer: LayerId,
+    tag: u64,
 }
 
-/// Writes a whole layer. Returns the size of its files.
-pub(super) async fn write_layer(cluster: &Cluster, target: &Arc<Target>, id: LayerId, progress: &Progress) -> Result<u64> {
-    let _protection = protect(&**cluster.kv(), id.from.unwrap_or(id.to));
-    let mut writer = LayerWriter::new(cluster, target, id, progress)?;
-    writer.read(id.from, &table_ranges(&**cluster.kv()).await?).await?;
-    writer.finish().await
-}
-
-/// A layer that is being written.
-pub(super) struct LayerWriter<'a> {
-    cluster: &'a Cluster,
-    target: &'a Target,
-    id: LayerId,
-    chunks: ChunkWriter<'a>,
-    borders: Vec<String>,
-}
-
-impl<'a> LayerWriter<'a> {
-    pub fn new(cluster: &'a Cluster, target: &'a Arc<Target>, id: LayerId, progress: &'a Progress) -> Result<Self> {
-        Ok(LayerWriter { cluster, target, id, chunks: ChunkWriter::new(target, id, progress)?, borders: vec![] })
+impl CheckpointName {
+    pub fn of(run: &Run) -> Option<Self> {
+        serde_json::from_slice(&run.job.checkpoint).ok()
     }
 
-    /// Reads the changes after `after`, or all rows without it. `tables` are the [`table_ranges`].
-    pub async fn read(&mut self, after: Option<Millis>, tables: &[Span]) -> Result<()> {
-        let (at, selection) = (self.id.to.timestamp(), after.map_or(Selection::Rows, |after| Selection::Changes(after.timestamp())));
-        let destinations = residency::destinations(self.cluster, self.target, after.map(Millis::timestamp), at).await?;
-        if after.is_none() {
-            self.borders =
-                tables.iter().skip(1).filter(|span| destinations.is_main(&span.start)).map(|span| BASE64.encode(&span.start)).collect();
+    fn file(&self) -> String {
+        format!("{}.{:016x}.checkpoint", self.layer, self.tag)
+    }
+
+    /// `None` if the file is gone or unusable.
+    pub async fn read(&self, target: &Target) -> Result<Option<Checkpoint>> {
+        let (name, keys) = (self.file(), target.keys());
+        let Some(file) = if_present(target.main().read(&name).await)? else { return Ok(None) };
+        let decoded =
+            compute(move || Ok(file::decode(file, &name, &name, &keys).ok().filter(|file| file.key.is_some() != keys.is_empty())));
+        Ok(decoded.await?.and_then(|decoded| serde_json::from_slice(&decoded.content).ok()))
+    }
+}
+
+/// The content of a checkpoint's file.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Checkpoint {
+    written: Written,
+    chunk_key: Option<String>,
+}
+
+/// One attempt at a layer.
+pub(super) struct Backup<'a> {
+    pub timeline: &'a Timeline,
+    pub id: LayerId,
+    /// The layer that an increment continues.
+    pub previous: Option<LayerId>,
+    /// The job that stores its checkpoints.
+    pub run: Option<&'a Run>,
+    /// An earlier attempt may have written files.
+    pub is_resumed: bool,
+    pub progress: &'a Progress,
+}
+
+impl Backup<'_> {
+    /// Returns the size of the layer's files.
+    pub async fn write(&self) -> Result<u64> {
+        let (Timeline { cluster, target, .. }, id) = (self.timeline, self.id);
+        let _protection = protect(&**cluster.kv(), id.from.unwrap_or(id.to));
+        if self.is_resumed && if_present(Layer::read(target, id).await)?.is_some() {
+            return remove_unused_files(target, id).await;
         }
-        self.copy_all(metadata_spans().into_iter().map(|span| (Export::new(span, at, selection), None)).collect()).await?;
-        let parts = tables.iter().flat_map(|span| destinations.divide(span));
-        let exports: Vec<(Export, Option<&str>)> = parts.map(|(span, region)| (Export::new(span, at, selection), region)).collect();
-        self.copy_all(exports).await
+        let writer = LayerWriter::new(self.timeline, id, id.from, self.chunk_writer().await?).await?;
+        writer.refusal(&SpanSet::all()).map_or(Ok(()), Err)?;
+        let has_checkpoints = cluster.kv().version().allows(timeline::SINCE) && self.copy_in_rounds(&writer).await?;
+        writer.fetch(&writer.remaining(&SpanSet::all()), None).await?;
+        let has_unused_files = self.is_resumed || has_checkpoints || writer.has_lost_answers();
+        let (_, manifest, tail) = writer.finish(None, self.previous).await?;
+        // A former owner of the job may complete the same layer from other chunks. The first manifest stays.
+        let (file, chunk_bytes) = (layer::encode_manifest(target, id, &manifest, tail).await?, manifest.chunk_bytes());
+        let bytes = file.len() as u64 + chunk_bytes;
+        let is_first = match self.run {
+            Some(_) => target.main().write_if_absent(&id.manifest_file(), file).await?,
+            None => target.main().write(&id.manifest_file(), file).await.map(|()| true)?,
+        };
+        if has_unused_files || !is_first { remove_unused_files(target, id).await } else { Ok(bytes) }
     }
 
-    /// Whether nothing was read.
-    pub fn is_empty(&self) -> bool {
-        self.chunks.is_empty()
-    }
-
-    /// Adds the counters and writes the manifest. Returns the size of all files.
-    pub async fn finish(self) -> Result<u64> {
-        // Every transaction in the layer has ended by now, so the versions that cover its numbers are stored.
-        let (kv, selection) = (self.cluster.kv(), Selection::Newer(self.id.to.timestamp()));
-        self.copy_all(counter_spans().map(|span| (Export::new(span, kv.now(), selection), None)).into()).await?;
-        let chunk_key = self.chunks.key.as_ref().map(|key| key.to_text());
-        let (chunks, tail) = self.chunks.finish().await?;
-        if chunks.iter().any(|chunk| chunk.region.is_some()) {
-            self.target.check_regions().await?;
+    async fn chunk_writer(&self) -> Result<ChunkWriter<'_>> {
+        let Timeline { cluster, target, .. } = self.timeline;
+        let first = ChunkWriter::new(target, self.id, self.progress)?;
+        if !self.is_resumed {
+            return Ok(first);
         }
-        let (layer, cluster, cluster_version) = (self.id.to_string(), self.cluster.id.clone(), kv.version().get().0);
-        let manifest = Manifest { layer, cluster, cluster_version, chunks, borders: self.borders, chunk_key };
-        let bytes = layer::write_manifest(self.target, self.id, &manifest, tail).await?;
-        Ok(bytes + manifest.chunks.iter().map(|chunk| chunk.bytes).sum::<u64>())
+        let checkpoint = match self.run.and_then(CheckpointName::of).filter(|name| name.layer == self.id) {
+            Some(name) => name.read(target).await?,
+            None => None,
+        };
+        let key = checkpoint.as_ref().map_or_else(|| first.key.clone(), |stored| stored.chunk_key.as_deref().and_then(Key::parse));
+        let chunks =
+            ChunkWriter::tagged(Some(target.clone()), (self.id, Some(cluster.random())), key, cluster.flags.chunk_bytes(), self.progress);
+        if let Some(checkpoint) = checkpoint {
+            chunks.checkpoint();
+            chunks.add_written(checkpoint.written).await?;
+        }
+        Ok(chunks)
     }
 
-    /// Copies each export to the store of its region.
-    async fn copy_all(&self, exports: Vec<(Export, Option<&str>)>) -> Result<()> {
-        let mut running: FuturesUnordered<BoxFuture<'_, Result<()>>> = FuturesUnordered::new();
-        for (export, region) in exports {
-            if running.len() == PARALLEL_RANGES {
-                running.try_next().await?;
+    /// Returns when all is copied, or when a round has copied nothing. `true`: it has stored a checkpoint.
+    async fn copy_in_rounds(&self, writer: &LayerWriter<'_>) -> Result<bool> {
+        let (round_time, mut remaining) = (self.timeline.cluster.flags.round_time(), writer.remaining(&SpanSet::all()));
+        let (mut stored, mut stored_at) = (Vec::new(), Instant::now());
+        while !remaining.is_empty() {
+            let round = writer.ask_nodes(&remaining, round_time).await;
+            match writer.fetch(&round.unled.union(&round.failed), Some(round_time)).await {
+                Err(error) if error.code != SqlState::CANNOT_CONNECT_NOW => return Err(error),
+                _ => {}
             }
-            running.push(Box::pin(self.copy(export, region)));
-        }
-        while running.try_next().await?.is_some() {}
-        Ok(())
-    }
-
-    async fn copy(&self, export: Export, region: Option<&str>) -> Result<()> {
-        let (span, mut pending) = (export.span.clone(), Pending::default());
-        let mut pages = pages(self.cluster.kv().clone(), export);
-        while let Some(page) = pages.try_next().await? {
-            pending.add(&page, &span);
-            if pending.is_full() {
-                self.chunks.write(std::mem::take(&mut pending), region).await?;
+            let before = std::mem::replace(&mut remaining, writer.remaining(&SpanSet::all()));
+            if remaining == before {
+                break;
+            }
+            if let Some(run) = self.run.filter(|_| !remaining.is_empty() && stored_at.elapsed() >= round_time) {
+                stored.push(self.store_checkpoint(writer, run).await?);
+                stored_at = Instant::now();
+                // The job's record may still name the one before.
+                if stored.len() > 2 {
+                    self.timeline.target.main().delete(vec![stored.remove(0)]).await?;
+                }
             }
         }
-        self.chunks.add_rest(pending, region).await
+        Ok(!stored.is_empty())
     }
+
+    /// Returns the name of its file.
+    async fn store_checkpoint(&self, writer: &LayerWriter<'_>, run: &Run) -> Result<String> {
+        let Timeline { cluster, target, .. } = self.timeline;
+        writer.chunks.flush(|_, _| true).await?;
+        let mut written = writer.chunks.checkpoint();
+        written.spans = written.spans.minus(&writer.destinations.widen(&SpanSet::all().minus(&written.spans)));
+        writer.destinations.hide_keys(&mut written.chunks);
+        let content = Checkpoint { written, chunk_key: writer.chunks.key.as_ref().map(Key::to_text) };
+        let (name, keys) = (CheckpointName { layer: self.id, tag: cluster.random() }, target.keys());
+        let file_name = name.file();
+        let (file, _) = compute(move || file::encode(&to_json(&content)?, &file_name, keys.first())).await?;
+        target.main().write(&name.file(), file).await?;
+        run.set_checkpoint(to_json(&name)?);
+        Ok(name.file())
+    }
+}
+
+/// Deletes the files of a layer that its manifest does not name, or all of them if it has none. Returns the size of those that stay.
+pub(super) async fn remove_unused_files(target: &Target, id: LayerId) -> Result<u64> {
+    let layer = if_present(Layer::read(target, id).await)?;
+    let used: BTreeSet<String> =
+        layer.iter().flat_map(|layer| (0..layer.manifest.chunks.len()).map(|number| layer.chunk_file(number))).collect();
+    for store in target.stores().await? {
+        let mut names = store.list().await?;
+        names.retain(|name| LayerId::of_file(name) == Some((id, false)) && !used.contains(name));
+        store.delete(names).await?;
+    }
+    Ok(layer.map_or(0, |layer| layer.bytes()))
 }

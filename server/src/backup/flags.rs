@@ -1,11 +1,27 @@
 //! The flags that say where a node may keep backups, and with which keys.
 
-use std::path::PathBuf;
+use std::path::{Component, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
 use clap::Args;
 
+use super::chunks::CHUNK_BYTES;
+use super::store::Store;
 use crate::serve::flags;
+
+/// How long the nodes copy before they report, and a job stores a checkpoint.
+const ROUND_TIME: Duration = Duration::from_secs(10);
+
+/// What the simulator has in place of the flags. Its sizes are small, so that a few rows take all paths.
+#[derive(Clone, Debug)]
+pub(crate) struct Simulation {
+    /// Each target is a folder in it.
+    pub(super) store: Arc<dyn Store>,
+    pub(super) chunk_bytes: usize,
+    pub(super) round_time: Duration,
+}
 
 #[derive(Clone, Debug, Default, Args)]
 #[group(skip)]
@@ -22,13 +38,27 @@ pub(crate) struct BackupFlags {
     /// Shell command that prints the encryption keys for backups, for example from a key management service.
     #[arg(long, value_name = "COMMAND", conflicts_with = "backup_key_file")]
     pub backup_key_command: Option<String>,
+    #[arg(skip)]
+    pub simulation: Option<Simulation>,
 }
 
 impl BackupFlags {
+    pub(super) fn chunk_bytes(&self) -> usize {
+        self.simulation.as_ref().map_or(CHUNK_BYTES, |simulation| simulation.chunk_bytes)
+    }
+
+    pub(super) fn round_time(&self) -> Duration {
+        self.simulation.as_ref().map_or(ROUND_TIME, |simulation| simulation.round_time)
+    }
+
     /// Fails if a path names nothing. The files are read at each use, so that they can change while the node runs.
     pub fn checked(mut self) -> Result<Self> {
         let directory = self.backup_dir.map(|path| flags::directory(&path.to_string_lossy())).transpose();
         self.backup_dir = directory.map_err(|why| anyhow!("--backup-dir: {why}"))?;
+        // Targets are compared with it after their own `..` are resolved.
+        if let Some(directory) = self.backup_dir.as_mut().filter(|path| path.components().any(|part| part == Component::ParentDir)) {
+            *directory = directory.canonicalize().context("--backup-dir")?;
+        }
         for (flag, file) in [("--backup-s3-config", &self.backup_s3_config), ("--backup-key-file", &self.backup_key_file)] {
             let Some(file) = file else { continue };
             file.metadata().with_context(|| format!("{flag}: {}", file.display()))?;

@@ -1,210 +1,292 @@
-//! Writes the rows of a chain, from the newest layer to the oldest. The first value of a key stays (B2).
+//! Writes the rows of a restore. The keys are divided into one share for each node, which merges all layers of its share and writes the rows in
+//! order. A key keeps its first value (B2), so a share can be repeated from any earlier key.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
-use futures::stream::{self, BoxStream, StreamExt, TryStreamExt};
+use futures::future::{BoxFuture, OptionFuture, try_join_all};
+use futures::stream::{FuturesOrdered, TryStreamExt};
 use meridian_clock::{Timestamp, heavy};
-use meridian_sql::catalog::backup::{CatalogImage, table_span};
-use meridian_sql::catalog::database_restore::DatabaseRestore;
-use meridian_sql::error::{Result, SqlError, SqlState};
-use meridian_storage::mvcc::ExportedVersion;
-use meridian_storage::{Key, Span};
-use meridian_txn::api::Kv;
-use tokio::sync::Mutex;
-use tokio::task::JoinSet;
+use meridian_replication::api::NodeInfo;
+use meridian_replication::span_config::SpanConfig;
+use meridian_sql::error::Result;
+use meridian_sql_jobs::Run;
+use meridian_storage::key::KEY_MAX;
+use meridian_storage::{Key, Span, Version};
+use meridian_txn::api::NodeId;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::task::AbortOnDropHandle;
 
-use super::chain::Chain;
-use super::create::{is_kept, protect};
-use super::layer::{Chunk, Layer, LayerId};
+use super::layer::LayerId;
+use super::peers::{self, Message};
 use super::progress::Progress;
-use super::target::Target;
-use super::time::Millis;
-use super::{blocking, in_task, task_failed, with_retries};
+use super::protocol::DatabaseChoice;
+use super::scope::{Scope, may_overlap};
+use super::sorted_run::SortedRun;
+use super::source::{Source, Summary};
+use super::spans::SpanSet;
+use super::target::{Target, TimelineChoice, to_json};
+use super::{Cluster, in_task, residency, with_retries};
 
-/// The changes of increments are merged in memory up to about this size, and then written.
-const MERGED_BYTES: usize = 32 << 20;
-/// The memory that a merged version takes beside its key and value.
-const VERSION_OVERHEAD_BYTES: usize = 128;
-/// Chunks of a full backup that are read ahead, and that are written at the same time.
-const PARALLEL_CHUNKS: usize = 4;
+/// A batch of rows ends after this many bytes, and at the border of a range.
+const BATCH_BYTES: usize = 1 << 20;
+/// Batches that the merge may be ahead of the writes.
+const PARALLEL_BATCHES: usize = 8;
+/// A share has at least so many chunks' worth of files.
+const SHARE_CHUNKS_MIN: usize = 2;
+/// How often a node is asked how far it has come, and how long it has to answer.
+const POLL_EVERY: Duration = Duration::from_millis(200);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+/// A node cancels a load when the restore job has not polled it for this long.
+const ABANDONED_AFTER: Duration = Duration::from_secs(15);
 
-/// Which versions a restore writes, and where.
-pub(super) struct Scope {
-    at: Timestamp,
-    pub image: CatalogImage,
-    /// `None`: the whole cluster, under the same keys.
-    database: Option<Arc<DatabaseRestore>>,
-    tables: Span,
+/// All that another node needs to write a share.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct LoadTask {
+    /// The URL of the target, and the timeline.
+    pub address: (String, usize),
+    pub layers: Vec<LayerId>,
+    pub at: Timestamp,
+    /// With the first of its new OIDs.
+    pub database: Option<(DatabaseChoice, u32)>,
+    pub spans: SpanSet,
 }
 
-impl Scope {
-    pub fn new(at: Timestamp, image: CatalogImage, database: Option<Arc<DatabaseRestore>>) -> Self {
-        Scope { at, image, database, tables: table_span() }
-    }
-
-    pub fn needs(&self, chunk: &Chunk) -> bool {
-        self.database.as_ref().zip(chunk.storage).is_none_or(|(database, (first, last))| database.has_storage_in(first..=last))
-    }
-
-    /// The new place of a key. `None`: it is not restored.
-    pub fn key(&self, key: &Key) -> Option<Key> {
-        if !self.tables.contains(key) || self.image.is_dropped(key) {
-            return None;
-        }
-        self.database.as_ref().map_or_else(|| Some(key.clone()), |database| database.key(key))
-    }
-
-    fn entry(&self, version: ExportedVersion) -> Result<Option<(Key, Option<Bytes>)>> {
-        let Some(key) = self.key(&version.key).filter(|_| version.ts <= self.at) else { return Ok(None) };
-        match (&self.database, version.value) {
-            (Some(database), Some(value)) => Ok(Some((key, Some(database.value(&version.key, value)?)))),
-            (_, value) => Ok(Some((key, value))),
-        }
-    }
+/// How far one node has come.
+#[derive(Debug, Default)]
+struct Share {
+    /// The keys that it has not written yet.
+    remaining: Mutex<SpanSet>,
+    progress: Progress,
 }
 
-/// Writes the rows of `scope`. `borders` are those of the source's ranges, at their new places.
-pub(super) async fn load(
-    kv: &Arc<dyn Kv>,
-    target: &Arc<Target>,
-    chain: &Chain,
-    borders: &[Key],
-    scope: &Arc<Scope>,
-    progress: &Arc<Progress>,
-) -> Result<()> {
-    // The tombstones of newer layers must stay until the full backup is written.
-    let begun = Millis::before(kv.now());
-    let _protection = protect(&**kv, begun);
-    let tombstones_since = (!chain.increments.is_empty()).then_some(begun);
-    let loader = Loader { kv: kv.clone(), target: target.clone(), scope: scope.clone(), tombstones_since, progress: progress.clone() };
-    loader.load_increments(&chain.increments).await?;
-    loader.load_full(chain.full, borders).await?;
-    loader.check_tombstones().await
+#[derive(Serialize, Deserialize)]
+pub(super) struct LoadStatus {
+    remaining: SpanSet,
+    bytes: u64,
+    has_failed: bool,
 }
 
-#[derive(Clone)]
-struct Loader {
-    kv: Arc<dyn Kv>,
-    target: Arc<Target>,
-    scope: Arc<Scope>,
-    /// When the restore began, if it writes tombstones.
-    tombstones_since: Option<Millis>,
-    progress: Arc<Progress>,
+/// The rows of one restore, as its coordinator has them written.
+pub(super) struct Load<'a> {
+    pub cluster: &'a Cluster,
+    pub target: &'a Arc<Target>,
+    pub scope: &'a Arc<Scope>,
+    pub summary: &'a Summary,
+    /// For all shares; its spans do not count.
+    pub task: LoadTask,
+    /// Without a job, this node writes all rows.
+    pub run: Option<&'a Run>,
+    pub progress: &'a Progress,
 }
 
-impl Loader {
-    async fn ingest(&self, entries: &[(Key, Option<Bytes>)]) -> Result<()> {
-        self.check_tombstones().await?;
-        with_retries(|| self.kv.ingest(entries)).await
-    }
-
-    /// Fails once garbage collection may remove a tombstone of this restore: an older layer would bring its row back.
-    async fn check_tombstones(&self) -> Result<()> {
-        match self.tombstones_since {
-            Some(since) if !is_kept(&*self.kv, since).await? => {
-                let error = SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "the restore took longer than old versions are kept");
-                Err(error.hint("Raise --snapshot-age-max. A restore of the whole cluster then needs empty data directories."))
-            }
-            _ => Ok(()),
+impl Load<'_> {
+    /// Writes the rows in `remaining`, and takes out of it what is written, also if it fails.
+    pub async fn write(&self, remaining: &mut SpanSet) -> Result<()> {
+        let (own, mut failed) = (self.cluster.kv().node(), BTreeSet::new());
+        while !remaining.is_empty() {
+            let mut nodes = self.cluster.kv().nodes();
+            nodes.retain(|node| node.id == own || self.run.is_some() && node.live && !failed.contains(&node.id));
+            nodes.sort_by_key(|node| (node.id != own, node.id));
+            let new_share = |(node, spans)| (node, Arc::new(Share { remaining: Mutex::new(spans), progress: Progress::default() }));
+            let shares: Vec<(NodeId, Arc<Share>)> = self.divide(remaining, &nodes).into_iter().map(new_share).collect();
+            let outcome = self.write_shares(&shares, remaining).await;
+            failed.extend(shares.iter().filter(|(_, share)| !share.remaining.lock().is_empty()).map(|(node, _)| *node));
+            outcome?;
         }
-    }
-
-    /// Within a layer too, the versions of a key come newest first.
-    async fn load_increments(&self, oldest_first: &[LayerId]) -> Result<()> {
-        let (mut merged, mut bytes) = (BTreeMap::<Key, Option<Bytes>>::new(), 0);
-        let mut layers = Layer::read_all(&self.target, oldest_first.iter().rev().copied().collect());
-        while let Some(mut layer) = layers.try_next().await? {
-            for number in 0..=layer.manifest.chunks.len() {
-                let (versions, file_bytes) = match layer.manifest.chunks.get(number) {
-                    Some(chunk) if !self.scope.needs(chunk) => continue,
-                    Some(chunk) => (layer.read_chunk(&self.target, number).await?, chunk.bytes),
-                    None => (std::mem::take(&mut layer.tail), layer.manifest_bytes),
-                };
-                let _stay = heavy::stay().await;
-                for version in versions {
-                    // One version keeps its whole file in memory, so all of them count.
-                    bytes += version.key.len() + version.value.as_ref().map_or(0, Bytes::len) + VERSION_OVERHEAD_BYTES;
-                    if let Some((key, value)) = self.scope.entry(version)? {
-                        merged.entry(key).or_insert(value);
-                    }
-                }
-                if bytes >= MERGED_BYTES {
-                    self.ingest(&Vec::from_iter(std::mem::take(&mut merged))).await?;
-                    bytes = 0;
-                }
-                self.progress.add(file_bytes);
-            }
-        }
-        self.ingest(&Vec::from_iter(merged)).await
-    }
-
-    /// A full backup has each key once, so any order is correct. Within a range of the source, keys are written in ascending order all the same:
-    /// the engine's new files then do not overlap, and need no compaction.
-    async fn load_full(&self, id: LayerId, borders: &[Key]) -> Result<()> {
-        let mut layer = Layer::read(&self.target, id).await?;
-        let tail = (std::mem::take(&mut layer.tail), layer.manifest_bytes);
-        let (mut chunks, mut running) = (self.read_chunks(layer), JoinSet::<Result<()>>::new());
-        let mut ranges: BTreeMap<usize, Arc<Mutex<()>>> = BTreeMap::new();
-        while let Some(rows) = chunks.try_next().await? {
-            if running.len() == PARALLEL_CHUNKS {
-                join_next(&mut running).await?;
-            }
-            let range = borders.partition_point(|border| rows.entries.first().is_some_and(|(first, _)| border <= first));
-            let (turn, loader) = (ranges.entry(range).or_default().clone().lock_owned().await, self.clone());
-            running.spawn(heavy::movable(async move {
-                let _turn = turn;
-                loader.write_rows(rows).await
-            }));
-        }
-        while !running.is_empty() {
-            join_next(&mut running).await?;
-        }
-        self.write_rows(self.sorted_rows(tail.0, tail.1).await?).await
-    }
-
-    /// The chunks of a layer that the restore needs, in their order, read ahead.
-    fn read_chunks(&self, layer: Layer) -> BoxStream<'static, Result<Rows>> {
-        let numbers: Vec<usize> =
-            (0..layer.manifest.chunks.len()).filter(|number| self.scope.needs(&layer.manifest.chunks[*number])).collect();
-        let (loader, layer) = (self.clone(), Arc::new(layer));
-        let read = move |number: usize| {
-            let (loader, layer) = (loader.clone(), layer.clone());
-            in_task(async move {
-                loader.sorted_rows(layer.read_chunk(&loader.target, number).await?, layer.manifest.chunks[number].bytes).await
-            })
-        };
-        stream::iter(numbers).map(read).buffered(PARALLEL_CHUNKS).boxed()
-    }
-
-    async fn sorted_rows(&self, versions: Vec<ExportedVersion>, file_bytes: u64) -> Result<Rows> {
-        let scope = self.scope.clone();
-        blocking(move || {
-            let mut entries: Vec<(Key, Option<Bytes>)> = Vec::with_capacity(versions.len());
-            for version in versions {
-                entries.extend(scope.entry(version)?);
-            }
-            entries.sort_by(|a, b| a.0.cmp(&b.0));
-            Ok(Rows { entries, file_bytes })
-        })
-        .await
-    }
-
-    async fn write_rows(&self, rows: Rows) -> Result<()> {
-        self.ingest(&rows.entries).await?;
-        self.progress.add(rows.file_bytes);
         Ok(())
     }
+
+    /// Fails only if this node's own share does.
+    async fn write_shares(&self, shares: &[(NodeId, Arc<Share>)], remaining: &mut SpanSet) -> Result<()> {
+        let mut writes: Vec<BoxFuture<'_, Result<()>>> = Vec::new();
+        for (node, share) in shares {
+            writes.push(match *node == self.cluster.kv().node() {
+                true => Box::pin(in_task(write_share(self.source(), share.clone()))),
+                false => Box::pin(self.follow(*node, share)),
+            });
+        }
+        let (mut all, mut reported, confined) = (std::pin::pin!(try_join_all(writes)), 0, self.confined_spans());
+        loop {
+            let outcome = timeout(POLL_EVERY, &mut all).await;
+            *remaining = shares.iter().fold(SpanSet::default(), |all, (_, share)| all.union(&share.remaining.lock()));
+            let bytes: u64 = shares.iter().map(|(_, share)| share.progress.get().1).sum();
+            self.progress.add(bytes.saturating_sub(std::mem::replace(&mut reported, bytes)));
+            if let Some(run) = self.run {
+                // The job's record must not hold the key of a confined row.
+                let begun = confined.iter().map(|(span, _)| span).filter(|span| remaining.overlaps(span));
+                run.set_checkpoint(to_json(&remaining.iter().chain(begun).cloned().collect::<SpanSet>().intersection(&self.scope.spans))?);
+            }
+            if let Ok(outcome) = outcome {
+                return outcome.map(drop);
+            }
+        }
+    }
+
+    fn confined_spans(&self) -> Vec<(Span, SpanConfig)> {
+        let confined = residency::confined_spans(self.scope.image.placement_rows()).into_iter();
+        confined.map(|(start, config)| (Span::new(start, config.end.clone()), config)).collect()
+    }
+
+    fn source(&self) -> ShareSource {
+        let (cluster, target, scope) = (self.cluster.clone(), self.target.clone(), self.scope.clone());
+        ShareSource { cluster, target, scope, layers: self.task.layers.clone(), borders: self.summary.borders.clone() }
+    }
+
+    /// Has another node write a share. Returns when it has finished or failed.
+    async fn follow(&self, node: NodeId, share: &Share) -> Result<()> {
+        let spans = share.remaining.lock().clone();
+        let (id, mut task) = (self.cluster.random(), Some(Box::new(LoadTask { spans, ..self.task.clone() })));
+        while let Some(status) =
+            peers::call::<LoadStatus>(self.cluster, node, &Message::Load { id, task: task.take() }, ANSWER_TIMEOUT).await
+        {
+            share.progress.add(status.bytes.saturating_sub(share.progress.get().1));
+            share.remaining.lock().clone_from(&status.remaining);
+            if status.has_failed || status.remaining.is_empty() {
+                break;
+            }
+            sleep(POLL_EVERY).await;
+        }
+        Ok(())
+    }
+
+    /// Rows that must stay in a region go to a node there, since its temporary files may hold them. `nodes` begin with this one.
+    fn divide(&self, spans: &SpanSet, nodes: &[NodeInfo]) -> BTreeMap<NodeId, SpanSet> {
+        let (mut shares, mut confined) = (BTreeMap::<NodeId, Vec<Span>>::new(), Vec::new());
+        let own = self.cluster.kv().node();
+        for (turn, (span, config)) in self.confined_spans().into_iter().enumerate() {
+            let allowed: Vec<NodeId> = nodes.iter().filter(|node| config.allows(&node.locality)).map(|node| node.id).collect();
+            let node = turn.checked_rem(allowed.len()).map_or(own, |at| allowed[at]);
+            shares.entry(node).or_default().extend(spans.within(&span));
+            confined.push(span);
+        }
+        let free = spans.minus(&confined.into_iter().collect());
+        let cuts = self.cuts(&free, nodes.len());
+        let bounds: Vec<Key> = [Key::new()].into_iter().chain(cuts).chain([Key::from_static(KEY_MAX)]).collect();
+        for (number, pair) in bounds.windows(2).enumerate() {
+            let node = nodes.get(number).map_or(own, |node| node.id);
+            shares.entry(node).or_default().extend(free.within(&Span::new(pair[0].clone(), pair[1].clone())));
+        }
+        shares.into_iter().filter(|(_, spans)| !spans.is_empty()).map(|(node, spans)| (node, spans.into_iter().collect())).collect()
+    }
+
+    /// Keys that cut `spans` into at most `parts` parts with files of about the same size.
+    fn cuts(&self, spans: &SpanSet, parts: usize) -> Vec<Key> {
+        let chunks = self.summary.chunks().filter(|chunk| chunk.region.is_none() && may_overlap(chunk, spans));
+        let mut starts: Vec<(Key, u64)> = chunks.filter_map(|chunk| Some((chunk.keys.as_ref()?.hull()?.start, chunk.bytes))).collect();
+        starts.sort_unstable();
+        let least = (SHARE_CHUNKS_MIN * self.cluster.flags.chunk_bytes()) as u64;
+        let each = starts.iter().map(|(_, bytes)| bytes).sum::<u64>().div_ceil(parts.max(1) as u64).max(least);
+        let (mut cuts, mut before) = (Vec::new(), 0);
+        for (start, bytes) in starts {
+            cuts.extend((before >= each * (cuts.len() as u64 + 1)).then_some(start));
+            before += bytes;
+        }
+        cuts
+    }
 }
 
-/// What a restore writes of one file of a full backup.
-struct Rows {
-    /// Ascending by key.
-    entries: Vec<(Key, Option<Bytes>)>,
-    file_bytes: u64,
+/// What a node reads its share from.
+struct ShareSource {
+    cluster: Cluster,
+    target: Arc<Target>,
+    scope: Arc<Scope>,
+    layers: Vec<LayerId>,
+    /// Those of the source's ranges, ascending.
+    borders: Vec<Key>,
 }
 
-async fn join_next(running: &mut JoinSet<Result<()>>) -> Result<()> {
-    running.join_next().await.transpose().map_err(task_failed)?.unwrap_or(Ok(()))
+async fn write_share(source: ShareSource, share: Arc<Share>) -> Result<()> {
+    let (ShareSource { cluster, target, scope, layers, borders }, spans) = (&source, share.remaining.lock().clone());
+    let mut rows = SortedRun::open((cluster, target), layers, (&spans, scope.at), &share.progress).await?;
+    // Each ends with the key at which the next batch begins.
+    let mut writes: FuturesOrdered<BoxFuture<'static, Result<Key>>> = FuturesOrdered::new();
+    let _stay = heavy::stay().await;
+    // The end of the last batch's range, and a channel that closes when that batch is written.
+    let (mut next, mut previous) = (rows.next().await?, None::<(Option<&Key>, oneshot::Receiver<()>)>);
+    while let Some((first, _)) = &next {
+        let (border, mut bytes) = (borders.get(borders.partition_point(|border| border <= first)), 0);
+        let mut batch: Vec<(Key, Option<Bytes>)> = Vec::new();
+        while let Some((key, value)) = next.take_if(|(key, _)| bytes < BATCH_BYTES && border.is_none_or(|border| *key < *border)) {
+            bytes += key.len() + value.len();
+            batch.extend(scope.entry(&key, value)?);
+            next = rows.next().await?;
+        }
+        let (kv, end) = (cluster.kv().clone(), next.as_ref().map_or(Key::from_static(KEY_MAX), |(key, _)| Key::copy_from_slice(key)));
+        // A range gets its batches in order: the engine's new files then do not overlap, and need no compaction.
+        let (written, is_written) = oneshot::channel();
+        let turn = previous.replace((border, is_written)).filter(|(range, _)| *range == border).map(|(_, turn)| turn);
+        writes.push_back(Box::pin(in_task(async move {
+            let _written = written;
+            OptionFuture::from(turn).await;
+            with_retries(|| kv.ingest(&batch)).await.map(|()| end)
+        })));
+        while writes.len() >= PARALLEL_BATCHES || next.is_none() && !writes.is_empty() {
+            let written = Span::new(Key::new(), writes.try_next().await?.unwrap_or_default());
+            *share.remaining.lock() = spans.minus(&written.into());
+        }
+        heavy::breathe().await;
+    }
+    *share.remaining.lock() = SpanSet::default();
+    Ok(())
+}
+
+/// A share that this node writes for another one.
+struct RemoteLoad {
+    share: Arc<Share>,
+    asked: Arc<Mutex<Instant>>,
+    task: AbortOnDropHandle<()>,
+}
+
+#[derive(Default)]
+pub(super) struct RemoteLoads(Mutex<BTreeMap<u64, RemoteLoad>>);
+
+impl RemoteLoads {
+    /// Starts `task`, if there is one. `None`: no load has this id.
+    pub fn status(&self, cluster: &Cluster, id: u64, task: Option<LoadTask>) -> Option<LoadStatus> {
+        let mut loads = self.0.lock();
+        loads.retain(|_, load| load.asked.lock().elapsed() < ABANDONED_AFTER);
+        if let Some(task) = task {
+            loads.entry(id).or_insert_with(|| RemoteLoad::start(cluster, task));
+        }
+        let load = loads.get(&id)?;
+        *load.asked.lock() = Instant::now();
+        let (has_ended, remaining) = (load.task.is_finished(), load.share.remaining.lock().clone());
+        Some(LoadStatus { has_failed: has_ended && !remaining.is_empty(), remaining, bytes: load.share.progress.get().1 })
+    }
+}
+
+impl RemoteLoad {
+    fn start(cluster: &Cluster, task: LoadTask) -> Self {
+        let share = Arc::new(Share { remaining: Mutex::new(task.spans.clone()), progress: Progress::default() });
+        let asked = Arc::new(Mutex::new(Instant::now()));
+        let (watched, work) = (asked.clone(), in_task(write_remote_share(cluster.clone(), task, share.clone())));
+        let task = cluster.tasks.spawn(async move {
+            let mut work = std::pin::pin!(work);
+            while watched.lock().elapsed() < ABANDONED_AFTER {
+                let Ok(outcome) = timeout(POLL_EVERY, &mut work).await else { continue };
+                if let Err(error) = outcome {
+                    tracing::info!(error = error.message, "this node leaves its share of a restore to the others");
+                }
+                return;
+            }
+        });
+        RemoteLoad { share, asked, task: AbortOnDropHandle::new(task) }
+    }
+}
+
+async fn write_remote_share(cluster: Cluster, task: LoadTask, share: Arc<Share>) -> Result<()> {
+    let LoadTask { address: (url, timeline), layers, at, database, .. } = task;
+    let target = Arc::new(Target::open_timeline(&cluster.flags, &url, TimelineChoice::Number(timeline)).await?);
+    let Source { image, summary } = Source::read(&target, layers.clone(), at, &Progress::default()).await?;
+    let mut scope = Scope::new(Version(summary.cluster_version), image, at, database.as_ref().map(|(choice, _)| choice.name.as_str()))?;
+    if let Some((DatabaseChoice { name, new_name }, first_oid)) = &database {
+        scope.plan = Some(Arc::new(cluster.database.catalog.plan_restore_job(&scope.image, name, new_name, *first_oid).await?));
+    }
+    write_share(ShareSource { cluster, target, scope: Arc::new(scope), layers, borders: summary.borders }, share).await
 }

@@ -7,14 +7,20 @@ pub(super) struct Progress(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
-    phase: &'static str,
+    phase: String,
     bytes: u64,
     total_bytes: Option<u64>,
 }
 
 impl Progress {
-    pub fn begin(&self, phase: &'static str, total_bytes: Option<u64>) {
-        *self.0.lock() = State { phase, bytes: 0, total_bytes };
+    pub fn begin(&self, phase: &str, total_bytes: Option<u64>) {
+        *self.0.lock() = State { phase: phase.to_owned(), bytes: 0, total_bytes };
+    }
+
+    /// The phase, its bytes, and their total. Several nodes may read one file, so the bytes are capped.
+    pub fn get(&self) -> (String, u64, Option<u64>) {
+        let State { phase, bytes, total_bytes } = &*self.0.lock();
+        (phase.clone(), total_bytes.map_or(*bytes, |total| total.min(*bytes)), *total_bytes)
     }
 
     pub fn add(&self, bytes: u64) {
@@ -23,10 +29,10 @@ impl Progress {
 
     /// One line for the user.
     pub fn describe(&self) -> String {
-        match *self.0.lock() {
-            State { phase, bytes, total_bytes: Some(total) } => format!("{phase}: {} of {}", format_bytes(bytes), format_bytes(total)),
-            State { phase, bytes: 0, .. } => phase.to_owned(),
-            State { phase, bytes, .. } => format!("{phase}: {}", format_bytes(bytes)),
+        match self.get() {
+            (phase, bytes, Some(total)) => format!("{phase}: {} of {}", format_bytes(bytes), format_bytes(total)),
+            (phase, 0, None) => phase,
+            (phase, bytes, None) => format!("{phase}: {}", format_bytes(bytes)),
         }
     }
 }

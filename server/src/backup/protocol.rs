@@ -19,7 +19,7 @@ pub(super) const OUTPUT: &str = "output";
 pub(super) type RegionalTargets = BTreeMap<String, String>;
 
 /// The one database that a restore brings into a running cluster.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct DatabaseChoice {
     pub name: String,
     pub new_name: String,
@@ -28,13 +28,40 @@ pub(super) struct DatabaseChoice {
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(super) enum Request {
-    Create { target: String, regional_targets: RegionalTargets, is_incremental: bool },
-    List { target: String },
-    Verify { target: String },
-    RotateKey { target: String },
-    Restore { target: String, unix_micros: Option<i64>, database: Option<DatabaseChoice> },
+    Create {
+        target: String,
+        regional_targets: RegionalTargets,
+        is_incremental: bool,
+    },
+    List {
+        target: String,
+    },
+    Verify {
+        target: String,
+    },
+    RotateKey {
+        target: String,
+    },
+    NewTimeline {
+        target: String,
+    },
+    Restore {
+        target: String,
+        unix_micros: Option<i64>,
+        database: Option<DatabaseChoice>,
+        // Nodes of earlier releases refuse a request that has this field.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        timeline: Option<usize>,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        ignores_placement: bool,
+    },
     // Nodes of earlier releases need both periods. They refuse a request that omits one, and so reset nothing.
-    StartArchive { target: String, regional_targets: RegionalTargets, full_every: Option<Duration>, retention: Option<Duration> },
+    StartArchive {
+        target: String,
+        regional_targets: RegionalTargets,
+        full_every: Option<Duration>,
+        retention: Option<Duration>,
+    },
     StopArchive,
     ArchiveStatus,
 }
@@ -47,6 +74,7 @@ impl Request {
             Request::List { target } => ("backup list", Some(target)),
             Request::Verify { target } => ("backup verify", Some(target)),
             Request::RotateKey { target } => ("backup rotate-key", Some(target)),
+            Request::NewTimeline { target } => ("backup new-timeline", Some(target)),
             Request::Restore { target, .. } => ("restore", Some(target)),
             Request::StartArchive { target, .. } => ("backup archive start", Some(target)),
             Request::StopArchive => ("backup archive stop", None),

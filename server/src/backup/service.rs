@@ -1,33 +1,34 @@
 //! Checks and runs the requests of `meridian backup` and `meridian restore` on a node.
 
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::stream::{self, StreamExt, TryStreamExt};
-use meridian_clock::Timestamp;
+use async_trait::async_trait;
+use bytes::Bytes;
+use meridian_clock::{Entropy, Timestamp};
 use meridian_replication::api::Locality;
+use meridian_replication::span_config::SpanConfig;
 use meridian_sql::error::{Result, SqlError, SqlState};
-use meridian_sql::session::Session;
 use meridian_sql::session::api::{Field, Format, TransactionStatus};
 use meridian_sql::session::audit::{Deed, Witness};
+use meridian_sql::session::{Backups, Session};
 use meridian_sql::types::{DataType, NO_TYPMOD};
+use meridian_sql_jobs::JobKind;
 use meridian_txn::api::BACKUPS;
 
-use super::Cluster;
 use super::archive::Archive;
 use super::archive_settings::Change;
-use super::chain::{self, Chain};
-use super::create::{is_kept, write_layer};
+use super::backup_job::{self, BackupJob, Continuation};
 use super::flags::BackupFlags;
+use super::inspect::{self, Inspection};
 use super::keys::Key;
-use super::layer::{self, Layer, LayerId, PARALLEL_MANIFESTS};
-use super::progress::{Progress, format_bytes};
-use super::protocol::{DatabaseChoice, OUTPUT, PROGRESS, RegionalTargets, Request, put_line};
-use super::source::{self, KeyUse};
+use super::peers::Worker;
+use super::progress::Progress;
+use super::protocol::{OUTPUT, PROGRESS, RegionalTargets, Request, put_line};
+use super::restore_job::{self, RestoreJob, RestoreRequest};
 use super::target::Target;
-use super::time::{Millis, format_time};
-use super::{residency, restore, store};
+use super::timeline::{self, Timeline};
+use super::{Cluster, residency, store};
 use crate::audit::AuditLog;
 use crate::http::Metric;
 use crate::node::Node;
@@ -40,20 +41,38 @@ const ARCHIVE_PERIOD_MIN: Duration = Duration::from_secs(1);
 
 /// The backups of one node.
 pub(crate) struct BackupService {
-    cluster: Cluster,
-    flags: Arc<BackupFlags>,
-    archive: Archive,
+    cluster: Arc<Cluster>,
+    archive: Arc<Archive>,
+    worker: Worker,
     audit: Option<Arc<AuditLog>>,
+    is_store_encrypted: bool,
+}
+
+#[async_trait]
+impl Backups for BackupService {
+    async fn answer(self: Arc<Self>, message: Bytes) -> Vec<u8> {
+        self.worker.answer(&self.cluster, &message).await.unwrap_or_default()
+    }
+
+    async fn check_placement(&self, configs: &[SpanConfig]) -> Result<()> {
+        self.archive.check_placement(configs).await
+    }
 }
 
 impl BackupService {
-    /// Also has the node take part in the archive.
-    pub fn start(node: &Node, locality: Locality, flags: BackupFlags, audit: Option<Arc<AuditLog>>) -> Arc<Self> {
-        let cluster = Cluster { id: format!("{:032x}", node.identity.cluster), database: node.database.clone(), locality };
-        let flags = Arc::new(flags);
-        let service = Arc::new(BackupService { archive: Archive::new(cluster.clone(), flags.clone()), cluster, flags, audit });
-        let archiver = service.clone();
-        node.tasks.spawn(async move { archiver.archive.run().await });
+    /// Also has the node take part in the archive, and in the backups and restores of other nodes.
+    pub fn start(node: &Node, locality: Locality, flags: BackupFlags, audit: Option<Arc<AuditLog>>, is_store_encrypted: bool) -> Arc<Self> {
+        let cluster = Cluster::new(node.identity.cluster, node.database.clone(), locality, flags, &node.tasks, &Entropy::from_os());
+        BackupService::on(cluster, audit, is_store_encrypted)
+    }
+
+    pub(super) fn on(cluster: Cluster, audit: Option<Arc<AuditLog>>, is_store_encrypted: bool) -> Arc<Self> {
+        let (archive, cluster) = (Arc::new(Archive::new(cluster.clone())), Arc::new(cluster));
+        cluster.database.jobs().register(JobKind::Backup, BackupJob(Arc::downgrade(&cluster)));
+        cluster.database.jobs().register(JobKind::Restore, RestoreJob(Arc::downgrade(&cluster)));
+        cluster.tasks.spawn(archive.clone().serve());
+        let service = Arc::new(BackupService { cluster, archive, worker: Worker::default(), audit, is_store_encrypted });
+        service.cluster.database.attach_backups(Arc::<BackupService>::downgrade(&service));
         service
     }
 
@@ -70,7 +89,7 @@ impl BackupService {
         let entry = self.cluster.database.sessions().into_iter().find(|(pid, _)| *pid == session.pid());
         let (pid, entry) = entry.ok_or_else(|| SqlError::internal("the session is not listed"))?;
         let outcome = match self.check_caller(&entry.user, session.is_superuser(), session.status()).await {
-            Ok(()) => self.answer(&request, io).await,
+            Ok(()) => self.respond(&request, io).await,
             refused => refused,
         };
         if let Some(audit) = &self.audit {
@@ -97,14 +116,14 @@ impl BackupService {
         Ok(())
     }
 
-    async fn answer(&self, request: &Request, io: &mut ClientIo) -> Result<()> {
+    async fn respond(&self, request: &Request, io: &mut ClientIo) -> Result<()> {
         let field =
             |name: &str| Field { name: name.into(), table: 0, column: 0, ty: DataType::TEXT, typmod: NO_TYPMOD, format: Format::Text };
         let encoding = io.encoding();
         backend::row_description(&mut io.output, &[field("kind"), field("line")], encoding)?;
-        let progress = Arc::new(Progress::default());
+        let progress = Progress::default();
         progress.begin("starting", None);
-        let mut running = pin!(self.run(request, &progress));
+        let mut running = Box::pin(self.run(request, &progress));
         let lines = loop {
             if let Ok(outcome) = tokio::time::timeout(PROGRESS_INTERVAL, &mut running).await {
                 break outcome?;
@@ -117,34 +136,38 @@ impl BackupService {
         Ok(())
     }
 
-    async fn run(&self, request: &Request, progress: &Arc<Progress>) -> Result<Vec<String>> {
+    pub(super) async fn run(&self, request: &Request, progress: &Progress) -> Result<Vec<String>> {
         match request {
             Request::Create { target, regional_targets, is_incremental } => {
-                let target = self.create_target(target, regional_targets).await?;
-                let from = if *is_incremental { Some(self.increment_start(&target).await?) } else { None };
-                self.write(&target, from, progress).await
+                let timeline = Timeline::open(&self.cluster, self.create_target(target, regional_targets).await?).await?;
+                let after = if *is_incremental { Some(Continuation::of(&self.cluster, &timeline.target, false).await?) } else { None };
+                let line = Box::pin(backup_job::write(&timeline, after, progress)).await?;
+                Ok([line].into_iter().chain(self.encryption_warning(&timeline.target)).collect())
             }
-            Request::List { target } => list(&self.target(target).await?).await,
-            Request::Verify { target } => verify(&self.target(target).await?, progress).await,
+            Request::List { target } => inspect::run(Inspection::List, &self.cluster, self.target(target).await?, progress).await,
+            Request::Verify { target } => inspect::run(Inspection::Verify, &self.cluster, self.target(target).await?, progress).await,
             Request::RotateKey { target } => {
                 let target = self.target(target).await?;
                 self.check_archiver_key(&target).await?;
-                rotate_key(target, progress).await
+                inspect::run(Inspection::RotateKey, &self.cluster, target, progress).await
             }
-            Request::Restore { target, unix_micros, database } => {
-                self.restore(target, unix_micros.map(restore_time).transpose()?, database.as_ref(), progress).await
+            Request::NewTimeline { target } => Ok(vec![timeline::begin_new(&self.cluster, self.target(target).await?).await?]),
+            Request::Restore { target, unix_micros, database, timeline, ignores_placement } => {
+                let (at, timeline, ignores_placement) = (unix_micros.map(restore_time).transpose()?, *timeline, *ignores_placement);
+                let request = RestoreRequest { target: target.clone(), at, timeline, database: database.clone(), ignores_placement };
+                Box::pin(restore_job::restore(&self.cluster, &self.archive, request, progress)).await
             }
             Request::StartArchive { target, regional_targets, full_every, retention } => {
                 self.start_archive(Change { target: target.clone(), full_every: *full_every, retention: *retention }, regional_targets)
                     .await
             }
-            Request::StopArchive => self.stop_archive(progress).await,
+            Request::StopArchive => Box::pin(self.stop_archive(progress)).await,
             Request::ArchiveStatus => self.archive_status().await,
         }
     }
 
     async fn target(&self, url: &str) -> Result<Arc<Target>> {
-        Target::open(&self.flags, url).await.map(Arc::new)
+        Target::open(&self.cluster.flags, url).await.map(Arc::new)
     }
 
     async fn create_target(&self, url: &str, regional_targets: &RegionalTargets) -> Result<Arc<Target>> {
@@ -153,33 +176,22 @@ impl BackupService {
         if let Some(region) = regional_targets.keys().find(|region| !has_nodes(region)) {
             return Err(SqlError::new(SqlState::UNDEFINED_OBJECT, format!("--regional-target: no node is in region \"{region}\"")));
         }
-        let mut target = Target::open(&self.flags, url).await?;
+        let mut target = Target::open(&self.cluster.flags, url).await?;
         target.create(&self.cluster.id, regional_targets).await?;
         Ok(Arc::new(target))
     }
 
-    async fn restore(
-        &self,
-        url: &str,
-        at: Option<Timestamp>,
-        database: Option<&DatabaseChoice>,
-        progress: &Arc<Progress>,
-    ) -> Result<Vec<String>> {
-        let target = self.target(url).await?;
-        let (at, keys) = restore::restore(&self.cluster, &target, at, database, progress).await?;
-        let new_name = database.map(|choice| choice.new_name.as_str());
-        tracing::info!(target = url, at = format_time(at), database = new_name, "a backup was restored");
-        let restored = new_name.map(|name| format!("database \"{name}\" ")).unwrap_or_default();
-        // Whoever can write to the target can also write a layer that is not encrypted.
-        let plain = keys.get(&None).filter(|_| !target.keys().is_empty());
-        let warning = plain.map(|count| format!("warning: {count} of the restored backups and increments were not encrypted"));
-        Ok([format!("{restored}restored to {}", format_time(at))].into_iter().chain(warning).collect())
+    fn encryption_warning(&self, target: &Target) -> Option<String> {
+        let warning =
+            "warning: this node's store is encrypted, and its backups are not: that needs --backup-key-file or --backup-key-command";
+        (self.is_store_encrypted && target.keys().is_empty()).then(|| warning.to_owned())
     }
 
     /// Fails while the archiver writes to `target` with another key than this node's first.
     async fn check_archiver_key(&self, target: &Target) -> Result<()> {
         let (Some((_, state)), Some(key)) = (self.archive.read().await?, target.keys().first().map(Key::id)) else { return Ok(()) };
-        let is_archive = store::open(&self.flags, &state.settings.target).await.is_ok_and(|store| store.path("") == target.main().path(""));
+        let is_archive =
+            store::open(&self.cluster.flags, &state.settings.target).await.is_ok_and(|store| store.path("") == target.location());
         if !is_archive || state.key == Some(key.to_string()) {
             return Ok(());
         }
@@ -187,42 +199,17 @@ impl BackupService {
         Err(error.hint("Put that key first on every node. The archiver reads its keys once a minute."))
     }
 
-    /// Writes a layer up to the present.
-    async fn write(&self, target: &Arc<Target>, from: Option<Millis>, progress: &Progress) -> Result<Vec<String>> {
-        let id = LayerId::new(from, Millis::present(&**self.cluster.kv()).await);
-        progress.begin("writing", None);
-        let bytes = write_layer(&self.cluster, target, id, progress).await?;
-        tracing::info!(file = target.main().path(&id.manifest_file()), bytes, "a backup was written");
-        Ok(vec![match from {
-            None => format!("full backup at {}, {}", id.to, format_bytes(bytes)),
-            Some(from) => format!("increment from {from} to {}, {}", id.to, format_bytes(bytes)),
-        }])
-    }
-
-    /// The end of the target's backups, if an increment can continue them.
-    async fn increment_start(&self, target: &Target) -> Result<Millis> {
-        let (layers, hint) = (LayerId::list(target).await?, "Make a full backup.");
-        let newest = chain::newest(&layers).map_err(|error| error.hint(hint))?;
-        let chain = Chain::to(&layers, newest.timestamp()).map_err(|error| error.hint(hint))?;
-        // An increment is of no use behind a backup whose key is gone.
-        for id in [chain.full].iter().chain(chain.increments.last()) {
-            Layer::read(target, *id).await?;
-        }
-        if !is_kept(&**self.cluster.kv(), newest).await? {
-            let message = format!("the last backup, at {newest}, is older than --gc-ttl");
-            return Err(SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message).hint(hint));
-        }
-        Ok(newest)
-    }
-
     async fn start_archive(&self, change: Change, regional_targets: &RegionalTargets) -> Result<Vec<String>> {
         if [change.full_every, change.retention].into_iter().flatten().any(|period| period < ARCHIVE_PERIOD_MIN) {
             return Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, "--full-every and --retention must be at least 1s"));
         }
         let target = self.create_target(&change.target, regional_targets).await?;
-        residency::destinations(&self.cluster, &target, None, self.cluster.kv().now()).await?;
-        let mut lines = self.archive.start(&change).await?.describe();
+        let destinations = residency::destinations(&self.cluster, &target, None, self.cluster.kv().now()).await?;
+        destinations.refused().map_or(Ok(()), |(_, error)| Err(error.clone()))?;
+        Timeline::open(&self.cluster, target.clone()).await?;
+        let mut lines = self.archive.start(&change, &target).await?.describe();
         lines.insert(0, "the archive is started; meridian backup archive status shows when it can restore".into());
+        lines.extend(self.encryption_warning(&target));
         Ok(lines)
     }
 
@@ -232,21 +219,15 @@ impl BackupService {
         let last_increment = async {
             let target = self.target(&settings.target).await?;
             target.prepare_writing(&self.cluster.id).await?;
-            let newest = self.increment_start(&target).await?;
-            // A full backup can be ahead of the increments.
-            let from = match LayerId::list(&target).await?.into_iter().rfind(|layer| layer.from.is_some()) {
-                Some(increment) if is_kept(&**self.cluster.kv(), increment.to).await? => increment.to,
-                _ => newest,
-            };
-            self.write(&target, Some(from), progress).await
+            let timeline = Timeline::open(&self.cluster, target).await?;
+            let after = Continuation::of(&self.cluster, &timeline.target, true).await?;
+            backup_job::write(&timeline, Some(after), progress).await
         };
         let failed = |error: SqlError| SqlError {
             message: format!("the archive is stopped without its last increment: {}", error.message),
             ..error
         };
-        let mut lines = last_increment.await.map_err(failed)?;
-        lines.push("the archive is stopped; its files stay".into());
-        Ok(lines)
+        Ok(vec![last_increment.await.map_err(failed)?, "the archive is stopped; its files stay".into()])
     }
 
     async fn archive_status(&self) -> Result<Vec<String>> {
@@ -259,7 +240,12 @@ impl BackupService {
                 .restorable
                 .map_or_else(|| "no instant can be restored yet".to_owned(), |at| format!("restorable up to: {at} ({age} s ago)")),
         ]);
+        lines.extend(state.lag.iter().flat_map(|lag| lag.describe()));
+        if self.is_store_encrypted && state.restorable.is_some() && state.key.is_none() {
+            lines.push("warning: this node's store is encrypted, and the archive is not".into());
+        }
         lines.extend(state.key.map(|key| format!("key: {key}")));
+        lines.extend(state.loss.map(|loss| format!("warning: {loss}")));
         lines.extend(state.error.map(|error| format!("error: {error}")));
         Ok(lines)
     }
@@ -270,56 +256,4 @@ fn restore_time(unix_micros: i64) -> Result<Timestamp> {
     // A timestamp that does not convert back lies outside the clock's range.
     let at = nanos.map(|nanos| (Timestamp::from_unix_nanos(nanos), nanos)).filter(|(at, nanos)| at.unix_nanos().abs_diff(*nanos) < 1000);
     at.map(|(at, _)| at).ok_or_else(|| SqlError::new(SqlState::INVALID_PARAMETER_VALUE, "no backup can be from the time of --at"))
-}
-
-fn describe_periods(layers: &[LayerId]) -> impl Iterator<Item = String> + use<> {
-    chain::periods(layers).into_iter().map(|(first, last)| match first == last {
-        true => format!("restorable: {first}"),
-        false => format!("restorable: any instant from {first} to {last}"),
-    })
-}
-
-async fn list(target: &Arc<Target>) -> Result<Vec<String>> {
-    let (layers, mut lines) = (LayerId::list(target).await?, Vec::new());
-    let fulls: Vec<LayerId> = chain::fulls(&layers).collect();
-    for id in &fulls {
-        let size = Layer::read(target, *id).await.map_or_else(|error| error.message, |layer| format_bytes(layer.bytes()));
-        lines.push(format!("full backup at {}, {size}", id.to));
-    }
-    lines.push(format!("full backups: {}, increments: {}", fulls.len(), layers.len() - fulls.len()));
-    lines.extend(target.regions().map(|(region, url)| format!("rows of region {region}: {url}")));
-    lines.extend(describe_periods(&layers));
-    Ok(lines)
-}
-
-async fn verify(target: &Arc<Target>, progress: &Progress) -> Result<Vec<String>> {
-    let layers = LayerId::list(target).await?;
-    let (bytes, keys) = source::verify(target, &layers, progress).await?;
-    let intact = format!("all files are intact, {}", format_bytes(bytes));
-    Ok([intact].into_iter().chain(describe_keys(keys)).chain(describe_periods(&layers)).collect())
-}
-
-fn describe_keys(keys: KeyUse) -> impl Iterator<Item = String> {
-    keys.into_iter().map(|(key, count)| match key {
-        Some(key) => format!("backups and increments encrypted with key {key}: {count}"),
-        None => format!("backups and increments not encrypted: {count}"),
-    })
-}
-
-async fn rotate_key(target: Arc<Target>, progress: &Progress) -> Result<Vec<String>> {
-    let Some(new_key) = target.keys().first().map(Key::id) else {
-        let error = SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "this node has no key for backups");
-        return Err(error.hint("Start it with --backup-key-file or --backup-key-command."));
-    };
-    let layers = LayerId::list(&target).await?;
-    chain::newest(&layers)?;
-    progress.begin("encrypting manifests", None);
-    let rotations = stream::iter(layers).map(move |id: LayerId| layer::rotate_key(target.clone(), id));
-    let (mut old_keys, mut keys, mut changed) = (rotations.buffer_unordered(PARALLEL_MANIFESTS).boxed(), KeyUse::new(), 0_usize);
-    while let Some(old_key) = old_keys.try_next().await? {
-        let Some(old_key) = old_key else { continue };
-        changed += usize::from(old_key.is_some_and(|old| old != new_key));
-        *keys.entry(old_key.map(|_| new_key)).or_default() += 1;
-    }
-    Ok([format!("manifests encrypted anew: {changed}")].into_iter().chain(describe_keys(keys)).collect())
 }

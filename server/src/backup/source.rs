@@ -12,10 +12,11 @@ use meridian_sql::error::{Result, SqlError, SqlState};
 use meridian_storage::Key;
 use meridian_storage::mvcc::ExportedVersion;
 
-use super::chain::{self, Chain};
+use super::chain::{Chain, Listing};
 use super::keys::KeyId;
 use super::layer::{Chunk, Layer, LayerId};
 use super::progress::Progress;
+use super::spans::SpanSet;
 use super::target::Target;
 use super::time::Millis;
 
@@ -35,18 +36,18 @@ pub(super) struct Summary {
     pub borders: Vec<Key>,
     pub keys: KeyUse,
     manifest_bytes: u64,
-    /// The chunks with their file names.
-    chunks: Vec<(String, Chunk)>,
+    /// The chunks with their layers and file names.
+    chunks: Vec<(LayerId, String, Chunk)>,
 }
 
 impl Source {
     /// Fails if a manifest of the chain, or a chunk with metadata, is missing or damaged.
-    pub async fn read(target: &Arc<Target>, chain: &Chain, at: Timestamp, progress: &Progress) -> Result<Source> {
+    pub async fn read(target: &Arc<Target>, layers: Vec<LayerId>, at: Timestamp, progress: &Progress) -> Result<Source> {
         progress.begin("reading the catalog", None);
         let (mut history, mut summary, tables) = (CatalogHistory::new(at), Summary::default(), table_span());
         let mut add =
             |versions: &[ExportedVersion]| versions.iter().filter(|version| version.key < tables.start).for_each(|v| history.add(v));
-        let mut layers = Layer::read_all(target, chain.layers().collect());
+        let mut layers = Layer::read_all(target, layers);
         while let Some(layer) = layers.try_next().await? {
             if !summary.cluster.is_empty() && summary.cluster != layer.manifest.cluster {
                 let message = format!("\"{}\" is of another cluster", target.main().path(&layer.id.manifest_file()));
@@ -57,30 +58,35 @@ impl Source {
                     add(&layer.read_chunk(target, number).await?);
                 }
             }
-            add(&layer.tail);
-            summary.add(layer);
+            add(&layer.tail(target)?);
+            summary.add(&layer);
         }
+        summary.borders.sort_unstable();
         Ok(Source { image: history.finish()?, summary })
     }
 }
 
 impl Summary {
-    fn add(&mut self, layer: Layer) {
+    pub fn add(&mut self, layer: &Layer) {
         let Layer { id, manifest, key, manifest_bytes, .. } = layer;
-        self.cluster = manifest.cluster;
+        self.cluster.clone_from(&manifest.cluster);
         self.cluster_version = self.cluster_version.max(manifest.cluster_version);
         // Borders only spread the load, so one that does not decode is left out.
         self.borders.extend(manifest.borders.iter().filter_map(|border| BASE64.decode(border).ok()).map(Key::from));
-        *self.keys.entry(key).or_default() += 1;
+        *self.keys.entry(*key).or_default() += 1;
         self.manifest_bytes += manifest_bytes;
-        self.chunks.extend(manifest.chunks.into_iter().enumerate().map(|(number, chunk)| (id.chunk_file(number), chunk)));
+        self.chunks.extend(manifest.chunks.iter().enumerate().map(|(number, chunk)| (*id, layer.chunk_file(number), chunk.clone())));
+    }
+
+    pub fn chunks(&self) -> impl Iterator<Item = &Chunk> {
+        self.chunks.iter().map(|(.., chunk)| chunk)
     }
 
     /// Fails if a wanted chunk is missing. Returns the size of those chunks and of all manifests.
     pub async fn check_chunks(&self, target: &Target, is_wanted: &(dyn Fn(&Chunk) -> bool + Sync)) -> Result<u64> {
-        let (mut by_region, mut bytes) = (BTreeMap::<Option<&str>, BTreeSet<&str>>::new(), self.manifest_bytes);
-        for (name, chunk) in self.chunks.iter().filter(|(_, chunk)| is_wanted(chunk)) {
-            by_region.entry(chunk.region.as_deref()).or_default().insert(name);
+        let (mut by_region, mut bytes) = (BTreeMap::<Option<&str>, BTreeMap<&str, LayerId>>::new(), self.manifest_bytes);
+        for (id, name, chunk) in self.chunks.iter().filter(|(.., chunk)| is_wanted(chunk)) {
+            by_region.entry(chunk.region.as_deref()).or_default().insert(name, *id);
             bytes = bytes.saturating_add(chunk.bytes);
         }
         for (region, mut missing) in by_region {
@@ -88,32 +94,42 @@ impl Summary {
             for name in store.list().await? {
                 missing.remove(name.as_str());
             }
-            if let Some(name) = missing.first() {
-                return Err(SqlError::new(SqlState::UNDEFINED_FILE, format!("\"{}\" is missing", store.path(name))));
+            if let Some((name, id)) = missing.first_key_value() {
+                return Err(id.name_in(SqlError::new(SqlState::UNDEFINED_FILE, format!("\"{}\" is missing", store.path(name)))));
             }
         }
         Ok(bytes)
     }
 }
 
-/// Reads every file of every layer, and the catalog at the end of each period. Fails if a gap cuts off the newest layer. Returns the size of all files.
-pub(super) async fn verify(target: &Arc<Target>, layers: &[LayerId], progress: &Progress) -> Result<(u64, KeyUse)> {
-    let (newest, mut bytes, mut keys) = (chain::newest(layers)?, 0_u64, KeyUse::new());
+/// Reads every file that a restore may need, and the catalog at the end of each period. Fails if a gap cuts off the newest layer, or if the
+/// predecessor of an increment is gone. Returns the size of the files.
+pub(super) async fn verify(target: &Arc<Target>, listing: &Listing, progress: &Progress) -> Result<(u64, KeyUse)> {
+    let (layers, newest, periods, mut bytes, mut keys) = (&listing.layers, listing.newest()?, listing.periods(), 0_u64, KeyUse::new());
+    // Earlier layers restore nothing, and the archiver may be deleting them.
+    let oldest = periods.first().map_or(newest, |(first, _)| *first);
+    let is_restorable = |at: Millis| periods.iter().any(|(first, last)| (*first..=*last).contains(&at));
     progress.begin("verifying files", None);
-    let mut all = Layer::read_all(target, layers.to_vec());
+    let mut all = Layer::read_all(target, layers.iter().copied().filter(|id| id.to >= oldest).collect());
     while let Some(layer) = all.try_next().await? {
+        let is_merged = |id: &LayerId| layers.iter().any(|other| other.to >= id.to && other.from.is_some() && other.from <= id.from);
+        let is_lost = |id: &LayerId| id.to > oldest && !is_restorable(id.to) && layers.binary_search(id).is_err() && !is_merged(id);
+        if let Some(lost) = layer.manifest.previous.filter(is_lost) {
+            let path = target.main().path(&lost.manifest_file());
+            return Err(SqlError::new(SqlState::UNDEFINED_FILE, format!("the changes up to {} are missing: \"{path}\" is gone", lost.to)));
+        }
         for (number, chunk) in layer.manifest.chunks.iter().enumerate() {
             layer.read_chunk(target, number).await?;
             progress.add(chunk.bytes);
         }
+        layer.tail(target)?;
         progress.add(layer.manifest_bytes);
         bytes = bytes.saturating_add(layer.bytes());
         *keys.entry(layer.key).or_default() += 1;
     }
-    let mut ends: BTreeSet<Millis> = chain::periods(layers).into_iter().map(|(_, last)| last).collect();
-    ends.insert(newest);
-    for end in ends {
-        Source::read(target, &Chain::to(layers, end.timestamp())?, end.timestamp(), progress).await?;
+    for end in periods.iter().map(|(_, last)| *last).chain([newest]).collect::<BTreeSet<Millis>>() {
+        let chain = Chain::to(listing, end.timestamp(), &SpanSet::metadata())?;
+        Source::read(target, chain.layers().collect(), end.timestamp(), progress).await?;
     }
     Ok((bytes, keys))
 }

@@ -29,6 +29,7 @@ const ASSETS: &[(&str, &[u8])] = assets![
     "wait-graph.js",
     "pages/data.js",
     "pages/health.js",
+    "job-list.js",
     "pages/jobs.js",
     "pages/sessions.js",
     "pages/statements.js",

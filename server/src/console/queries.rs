@@ -6,6 +6,8 @@ use serde::Deserialize;
 const TABLES_MEASURED_MAX: usize = 100;
 /// Statements that are listed: those with the most total time.
 const STATEMENTS_MAX: usize = 200;
+/// Jobs that are listed: those that need attention first, and finished ones last.
+const JOBS_MAX: usize = 100;
 
 /// A query with its arguments.
 #[derive(Debug, Deserialize)]
@@ -26,6 +28,23 @@ pub(super) enum Query {
     Ranges,
     HotRanges,
     Progress,
+    Jobs,
+    PauseJob { id: JobNumber },
+    ResumeJob { id: JobNumber },
+    CancelJob { id: JobNumber },
+}
+
+/// A job's id. It travels as text, because JavaScript's numbers do not hold 64 bits.
+#[derive(Debug, Deserialize)]
+#[serde(try_from = "String")]
+pub(super) struct JobNumber(i64);
+
+impl TryFrom<String> for JobNumber {
+    type Error = std::num::ParseIntError;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        text.parse().map(JobNumber)
+    }
 }
 
 const STATEMENTS: &str = "\
@@ -44,7 +63,7 @@ SELECT pid, usename AS role, datname AS database, application_name AS applicatio
        extract(epoch FROM now() - state_change)::float8 AS state_seconds,
        CASE WHEN wait_event_type = 'Lock' AND place <= 5 THEN array_to_string(pg_blocking_pids(pid), ',') END AS blocked_by
 FROM (SELECT *, row_number() OVER (PARTITION BY wait_event_type ORDER BY query_start, pid) AS place FROM pg_stat_activity) AS activity
-WHERE pid <> pg_backend_pid() AND (state IS DISTINCT FROM 'idle' OR application_name LIKE 'row TTL%')
+WHERE pid <> pg_backend_pid() AND state IS DISTINCT FROM 'idle'
 ORDER BY xact_start NULLS LAST, pid";
 
 const LOCKS: &str = "\
@@ -75,6 +94,12 @@ UNION ALL SELECT pid, 'rewriting the table', heap_tuples_scanned, heap_blks_tota
 UNION ALL SELECT pid, phase, sample_blks_scanned, sample_blks_total FROM pg_stat_progress_analyze
 UNION ALL SELECT pid, 'copying', tuples_processed, 0 FROM pg_stat_progress_copy";
 
+const JOBS: &str = "\
+SELECT job_id::text AS id, job_type, description, user_name AS role, status, running_status, fraction_completed, error, node_id,
+       extract(epoch FROM next_run - now())::float8 AS next_run_seconds, count(*) OVER () AS total
+FROM meridian_jobs
+ORDER BY status IN ('succeeded', 'canceled'), status = 'failed', status = 'pending', status <> 'failing', created DESC, job_id";
+
 impl Query {
     pub fn sql(&self) -> String {
         match self {
@@ -95,6 +120,10 @@ impl Query {
             Query::Ranges => "SHOW RANGES".into(),
             Query::HotRanges => "SHOW HOT RANGES".into(),
             Query::Progress => PROGRESS.into(),
+            Query::Jobs => format!("{JOBS} LIMIT {JOBS_MAX}"),
+            Query::PauseJob { id } => format!("SELECT meridian_pause_job({}) AS status", id.0),
+            Query::ResumeJob { id } => format!("SELECT meridian_resume_job({}) AS status", id.0),
+            Query::CancelJob { id } => format!("SELECT meridian_cancel_job({}) AS status", id.0),
         }
     }
 }
@@ -113,6 +142,7 @@ mod tests {
         let ranges = sql(r#"{"query": "table_ranges", "schema": "s", "table": "a\"; DROP TABLE t; --"}"#);
         assert_eq!(ranges.unwrap(), r#"SHOW RANGES FROM TABLE "s"."a""; DROP TABLE t; --""#);
         assert_eq!(sql(r#"{"query": "cancel", "pid": "1); SELECT (1"}"#), None);
+        assert_eq!(sql(r#"{"query": "pause_job", "id": "1); SELECT (1"}"#), None);
         assert_eq!(sql(r#"{"query": "SELECT 1"}"#), None);
     }
 }

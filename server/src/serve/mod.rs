@@ -147,7 +147,8 @@ pub(crate) async fn run_with(node: NodeOptions, peers: Option<PeerOptions>) -> R
     let keys_hangup = signal(SignalKind::hangup())?;
     let keys = encryption.load().await?;
     let (engine, block_cache) = store::open(&flags.store, &memory, &keys, files.store, has_peers)?;
-    if keys.current().is_some() {
+    let is_encrypted = keys.current().is_some();
+    if is_encrypted {
         meridian_storage::encryption::encrypt_temporary_files();
         tasks.spawn(encryption.follow(keys, keys_hangup));
     }
@@ -231,7 +232,7 @@ pub(crate) async fn run_with(node: NodeOptions, peers: Option<PeerOptions>) -> R
         node.database.copy_files_in(directory.clone());
     }
     let listener = SqlListener::new(node.database.clone(), clients::wire_config(&files, &flags.clients, &security));
-    listener.serve_backups(BackupService::start(&node, flags.locality.clone(), backups, security.audit.clone()));
+    listener.serve_backups(BackupService::start(&node, flags.locality.clone(), backups, security.audit.clone(), is_encrypted));
     crate::sessions::exchange_with(&node, &listener, transport.clone(), Some(console.start(&node, &listener, transport.clone())));
     *status.node.lock() = Some((node.clone(), listener.clone()));
     tasks.spawn(status::probe(status.clone(), node.clone(), root_password, greeting::serving(&options)));
@@ -248,7 +249,8 @@ pub(crate) async fn run_with(node: NodeOptions, peers: Option<PeerOptions>) -> R
     }
     drain.send_replace(true);
     let drain_time = flags.clients.drain_time;
-    tokio::join!(clients::wait(&listener, drain_time), node.database.drain_forwarded_calls(drain_time));
+    let database = &node.database;
+    tokio::join!(database.jobs().drain(drain_time), clients::wait(&listener, drain_time), database.drain_forwarded_calls(drain_time));
     accepting.abort();
     node.give_leases_away(LEASE_LIMIT).await;
     if end == End::Drained {

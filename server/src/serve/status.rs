@@ -175,11 +175,23 @@ fn transactions(node: &Node) -> Vec<Metric> {
     metrics
 }
 
+/// The gauges count the whole cluster on the node that schedules jobs, and are zero on the others.
+fn jobs(node: &Node) -> Vec<Metric> {
+    let (counts, failed_runs) = (node.database.jobs().counts(), node.database.jobs().failed_runs());
+    vec![
+        Metric::gauge("jobs_running", "Jobs that run; only the scheduler's node counts them.", counts.running),
+        Metric::gauge("jobs_paused", "Jobs that a user has paused; only the scheduler's node counts them.", counts.paused),
+        Metric::gauge("jobs_failing", "Unfinished jobs whose last run failed; only the scheduler's node counts them.", counts.failing),
+        Metric::gauge("jobs_overdue", "Jobs that have been due for five minutes; only the scheduler's node counts them.", counts.overdue),
+        Metric::counter("jobs_failed_runs_total", "Runs of jobs that ended with an error on this node.", failed_runs),
+    ]
+}
+
 /// Figures of statements.
 fn statements(node: &Node) -> Vec<Metric> {
-    let mut metrics = vec![];
+    let mut metrics = jobs(node);
     metrics.push(Metric::gauge("sql_cached_plans", "Plans in the cache.", node.database.cached_plans() as u64));
-    let help = "Objects that this node failed to migrate after an upgrade, and tries again.";
+    let help = "Objects that the migration after an upgrade has left, and tries again; only the scheduler's node counts them.";
     metrics.push(Metric::gauge("sql_migration_failures", help, node.database.migration_failures() as u64));
     let help = "Indexes that disagree with their tables, and that no query reads until they are rebuilt.";
     metrics.push(Metric::gauge("sql_invalid_indexes", help, node.database.invalid_indexes() as u64));

@@ -11,13 +11,17 @@ pub mod activity;
 pub mod analyze_options;
 pub mod catalog;
 pub mod deparse;
+pub mod dependency;
+pub mod fence;
 #[cfg(test)]
 #[path = "../../../storage/src/forms.rs"]
 mod forms;
 pub mod key_description;
+pub mod pg_cron;
 pub mod rights;
 pub mod system_tables;
 pub mod ttl_expression;
+pub mod visits;
 
 // Modules of lower crates, so that `crate::` paths reach them.
 use meridian_sql_functions::functions;

@@ -38,5 +38,5 @@ pub trait SystemTables: Send + Sync {
 
 /// Whether a view hides the work of other roles from some readers.
 pub fn shows_other_roles(table: &str) -> bool {
-    matches!(table, "meridian_statement_statistics" | "pg_stat_statements") || table.starts_with("pg_stat_progress_")
+    matches!(table, "meridian_jobs" | "meridian_statement_statistics" | "pg_stat_statements") || table.starts_with("pg_stat_progress_")
 }

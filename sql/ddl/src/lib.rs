@@ -9,12 +9,11 @@ pub use change::Change;
 pub use ddl::regions::{Altered, has_row_placement, with_variables};
 pub use ddl::replication::{RemoteWork, boolean_option};
 pub use ddl::rights::{condition_of_policy, query_of_policy};
-pub use ddl::row_ttl::schedule as ttl_schedule;
 pub use ddl::types::conform::padded_columns;
 pub use ddl::vector_index::CodebookChange;
 
 // Modules of lower crates, so that `crate::` paths reach them.
-use meridian_sql_catalog::{analyze_options, catalog, rights, ttl_expression};
+use meridian_sql_catalog::{analyze_options, catalog, dependency, rights, ttl_expression};
 use meridian_sql_functions::functions;
 use meridian_sql_planner::plan;
 use meridian_sql_syntax::{front, grammar};

@@ -94,6 +94,8 @@ impl Cluster {
         let network = SimulatedNetwork::new(options, &Entropy::seeded(plan.seed));
         let origin = Instant::now();
         let archive: Arc<MemoryEngine> = Arc::default();
+        #[cfg(feature = "sql")]
+        let bucket = super::sql::Bucket::new(plan.seed);
         let machine = |index: usize| {
             let clock = Arc::new(SimulatedClock::new(origin, START_UNIX_NANOS));
             clock.set_error(plan.clock_errors[index]);
@@ -102,7 +104,16 @@ impl Cluster {
             }
             let sync_micros = Arc::new(AtomicU64::new(plan.sync_time.as_micros() as u64));
             let (address, moves) = (format!("node-{}", index + 1), AtomicU64::new(0));
-            Machine { address, moves, region: region(index), clock, sync_micros, archive: archive.clone() }
+            Machine {
+                address,
+                moves,
+                region: region(index),
+                clock,
+                sync_micros,
+                archive: archive.clone(),
+                #[cfg(feature = "sql")]
+                bucket: bucket.clone(),
+            }
         };
         let slot = |_| Slot {
             process: Mutex::new(None),

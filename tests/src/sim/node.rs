@@ -51,6 +51,9 @@ pub struct Machine {
     pub sync_micros: Arc<AtomicU64>,
     /// Where versions are kept that its node has collected; one for all.
     pub archive: Arc<MemoryEngine>,
+    /// The target of backups; one for all.
+    #[cfg(feature = "sql")]
+    pub bucket: Arc<super::sql::Bucket>,
 }
 
 /// A process.
@@ -66,7 +69,7 @@ pub struct Process {
     /// SQL as it serves it, in a run with SQL.
     #[cfg(feature = "sql")]
     sql: Option<super::sql::Gateway>,
-    tasks: TaskGroup,
+    pub(super) tasks: TaskGroup,
     _queue: Arc<ReplicateQueue>,
 }
 
@@ -166,6 +169,7 @@ impl Process {
             sql: plan.has_sql().then(|| {
                 super::sql::Gateway::start(kv.clone(), &entropy, &tasks)
                     .for_scenarios(plan.overrides.scenarios.as_deref().unwrap_or_default(), &tasks)
+                    .for_backups(plan, machine, &entropy, &tasks)
             }),
             identity,
             store,

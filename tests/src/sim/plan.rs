@@ -463,7 +463,10 @@ impl Plan {
         faults.retain(|fault| *fault != Fault::Rot || !overrides.wishes);
         // As for reads in the past, nothing is promised about the timestamps of a node whose clock lies.
         faults.retain(|fault| *fault != Fault::Lie || !overrides.changes);
-        let ttl = ttl(seed, &overrides, &faults);
+        // That run has a table with one voter, and compares with reads in the past.
+        let is_about_backups = overrides.scenarios.iter().flatten().any(|name| name == "backups");
+        faults.retain(|fault| !is_about_backups || ![Fault::Rot, Fault::Corrupt, Fault::Lie].contains(fault));
+        let ttl = ttl(seed, &overrides, &faults).filter(|_| !is_about_backups);
         if ttl.is_some() && slow_share == 0.0 {
             slow_share = 0.1;
         }
@@ -536,6 +539,9 @@ fn or<T>(asked: Option<T>, drawn: T) -> T {
 
 /// Drawn apart from everything else, for seeds of before. Not beside clocks that lie: nobody keeps old versions from a collector that lives in the future.
 fn ttl(seed: u64, overrides: &Overrides, faults: &[Fault]) -> Option<Duration> {
+    if super::sql::jobs::is_chosen(overrides) {
+        return Some(Duration::from_millis(overrides.ttl.unwrap_or(super::sql::jobs::GC_TTL_MILLIS)));
+    }
     let mut rng = Entropy::seeded(seed).fork("plan, third generation").rng();
     let drawn = rng.random_range(800..3000);
     let drawn = if rng.random_bool(0.25) && !overrides.narrow { drawn } else { 0 };

@@ -4,7 +4,7 @@ use meridian_tests::process::{metric, wait_replicated, wait_until};
 
 use super::*;
 
-const LIMIT: Duration = Duration::from_secs(60);
+pub(super) const LIMIT: Duration = Duration::from_secs(60);
 
 fn three_nodes(scratch: &Scratch) -> Result<Vec<Server>> {
     let nodes = start_cluster(scratch, &[(630, "zone=a"), (634, "zone=b"), (638, "zone=c")])?;
@@ -13,12 +13,12 @@ fn three_nodes(scratch: &Scratch) -> Result<Vec<Server>> {
 }
 
 /// The rest of the status line that begins with `label`.
-fn status(server: &Server, label: &str) -> Option<String> {
+pub(super) fn status(server: &Server, label: &str) -> Option<String> {
     meridian(server, &["backup", "archive", "status"]).ok()?.lines().find_map(|line| Some(line.strip_prefix(label)?.to_owned()))
 }
 
 /// Waits until the archive has everything that is committed.
-fn catch_up(server: &Server) -> Result<()> {
+pub(super) fn catch_up(server: &Server) -> Result<()> {
     let at = now(server)?;
     let is_past = |newest: String| sql(server, "defaultdb", &[&format!("SELECT '{}'::timestamptz >= '{at}'", &newest[..24])]).ok();
     wait_until("the archive catches up", LIMIT, || status(server, "restorable up to: ").and_then(is_past).as_deref() == Some("t")).map(drop)

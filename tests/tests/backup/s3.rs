@@ -23,16 +23,21 @@ struct SeaweedFs {
 }
 
 impl SeaweedFs {
+    /// It also serves `https`, on the port below `port`, with the certificate `seaweedfs/s3.crt`.
     fn start(scratch: &Scratch, port: u16) -> Result<Self> {
         let directory = scratch.path().join("seaweedfs");
         std::fs::create_dir(&directory)?;
         let credentials = format!(r#"[{{"accessKey": "{KEY_ID}", "secretKey": "{SECRET}"}}]"#);
         let identities = format!(r#"{{"identities": [{{"name": "test", "credentials": {credentials}, "actions": ["Admin"]}}]}}"#);
         std::fs::write(directory.join("s3.json"), identities)?;
+        let tls = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()])?;
+        std::fs::write(directory.join("s3.crt"), tls.cert.pem())?;
+        std::fs::write(directory.join("s3.key"), tls.signing_key.serialize_pem())?;
         let fixed = "-logdir=. server -ip=127.0.0.1 -dir=. -master.telemetry=false -master.volumeSizeLimitMB=64 -volume.max=100 \
             -volume.minFreeSpace=0 -filer.localSocket=filer.sock -s3 -s3.config=s3.json -s3.port.iceberg=0 -s3.localSocket=s3.sock";
         let mut command = Command::new("weed");
         command.current_dir(&directory).args(fixed.split_whitespace());
+        command.args(["-s3.cert.file=s3.crt", "-s3.key.file=s3.key", &format!("-s3.port.https={}", port - 1)]);
         for (service, port) in SERVICES.into_iter().zip((port..).step_by(2)) {
             command.args([format!("-{service}.port={port}"), format!("-{service}.port.grpc={}", port + 1)]);
         }
@@ -88,7 +93,7 @@ fn write_config(scratch: &Scratch, port: u16, secret: &str) -> Result<()> {
     Ok(std::fs::write(scratch.path().join("s3.conf"), format!("[backups]\n{settings}"))?)
 }
 
-fn start_with_buckets(scratch: &Scratch, name: &str, sql_port: u16) -> Result<Server> {
+pub(super) fn start_with_buckets(scratch: &Scratch, name: &str, sql_port: u16) -> Result<Server> {
     let mut options = options(scratch, name, sql_port).flag("--backup-s3-config", &scratch.path().join("s3.conf").display().to_string());
     options.env.push(("NO_PROXY".into(), "127.0.0.1".into()));
     Server::start_ready(options.flag("--audit-log", &scratch.path().join(format!("{name}.audit")).display().to_string()))
@@ -126,5 +131,24 @@ fn a_bucket_holds_backups_and_an_archive() -> Result<()> {
     ensure_fails(create(target), "SignatureDoesNotMatch")?;
     let logs = source.log() + &std::fs::read_to_string(scratch.path().join("source.audit"))?;
     ensure!(logs.contains("SignatureDoesNotMatch") && !logs.contains(SECRET) && !logs.contains(KEY_ID), "{logs}");
-    Ok(())
+    drop(restored);
+    verify_over_https(&scratch, &s3, target)
+}
+
+/// The node has its credentials in its environment, so it asks no metadata service.
+fn verify_over_https(scratch: &Scratch, s3: &SeaweedFs, target: &str) -> Result<()> {
+    let (config, certificate) = (scratch.path().join("https.conf"), scratch.path().join("seaweedfs/s3.crt").display().to_string());
+    std::fs::write(&config, format!("[backups]\nendpoint_url = https://127.0.0.1:{}\ncredential_source = environment\n", s3.port - 1))?;
+    let mut options = options(scratch, "secure", port(732)).flag("--backup-s3-config", &config.display().to_string());
+    let variables = [
+        ("AWS_ACCESS_KEY_ID", KEY_ID),
+        ("AWS_SECRET_ACCESS_KEY", SECRET),
+        ("AWS_EC2_METADATA_DISABLED", "true"),
+        ("NO_PROXY", "127.0.0.1"),
+        ("SSL_CERT_FILE", &certificate),
+    ];
+    options.env.extend(variables.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    let server = Server::start_ready(options)?;
+    meridian(&server, &["backup", "verify", "--from", target])?;
+    meridian(&server, &["backup", "create", "--to", "s3://backups/secure"]).map(drop)
 }

@@ -133,5 +133,9 @@ fn the_backup_is_restored_whole() -> Result<()> {
         ensure!(is_done, "{said}");
     }
     same(&sql(sql_port, "SELECT count(*) FROM pg_replication_slots")?, "0", "the slots")?;
+    // A restore pauses row TTL, which `tokens` had paused before. Once it is resumed, the answers are those of the release.
+    let paused = "SELECT relname FROM pg_class WHERE 'ttl_pause=true' = ANY (reloptions) ORDER BY 1";
+    same(&sql(sql_port, paused)?, "carts\ntokens", "the paused tables")?;
+    same(&sql(sql_port, "ALTER TABLE carts RESET (ttl_pause)")?, "", "resuming row TTL")?;
     ensure_contents(&server, sql_port, "the backup")
 }

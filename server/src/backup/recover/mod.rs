@@ -28,6 +28,7 @@ use self::plan::{Origin, Plan};
 use self::survivor::Survivor;
 use super::chunks::{ChunkWriter, Pending};
 use super::flags::BackupFlags;
+use super::keys::random_bytes;
 use super::layer::{self, LayerId, Manifest};
 use super::progress::{Progress, format_bytes};
 use super::target::{Target, if_present};
@@ -67,7 +68,7 @@ pub(crate) async fn run(options: RecoverOptions, keys: &Keyring) -> Result<()> {
     let survivors: Vec<Survivor> = options.data_dirs.iter().map(open).collect::<Result<_>>()?;
     let cluster = cluster_of(&survivors)?;
     let archive = match &options.archive {
-        Some(url) => Some(Archive::open(&flags, url, &cluster).await?),
+        Some(url) => Some(Archive::open(&flags, url, &cluster, &survivors).await?),
         None => None,
     };
     let plan = Plan::make(&survivors, archive.as_ref().map(|archive| archive.end.timestamp()))?;
@@ -75,6 +76,7 @@ pub(crate) async fn run(options: RecoverOptions, keys: &Keyring) -> Result<()> {
     let archive = archive.filter(|_| !archived.is_empty());
     archive.as_ref().map(|archive| archive.chain_to(plan.at.timestamp())).transpose()?;
     report(&survivors, &plan);
+    archive.iter().filter_map(Archive::warning).for_each(|warning| println!("{warning}"));
     if keys.current().is_some() && target.keys().is_empty() {
         println!("The stores are encrypted, and the backup will not be: it needs --backup-key-file or --backup-key-command for that.");
     }
@@ -132,7 +134,7 @@ fn report(survivors: &[Survivor], plan: &Plan) {
 
 /// Returns the size of the backup's files.
 async fn write_backup(survivors: &[Survivor], plan: &Plan, cluster: String, target: &Arc<Target>) -> Result<u64> {
-    let (id, at, progress) = (LayerId::new(None, plan.at), plan.at.timestamp(), Progress::default());
+    let (id, at, progress) = (LayerId::new(None, plan.at, u64::from_le_bytes(random_bytes()?)), plan.at.timestamp(), Progress::default());
     let chunks = ChunkWriter::new(target, id, &progress)?;
     for (span, origin) in &plan.parts {
         let store = match origin {
@@ -147,22 +149,22 @@ async fn write_backup(survivors: &[Survivor], plan: &Plan, cluster: String, targ
     }
     let starts = plan.parts.iter().map(|(Span { start, .. }, _)| start);
     let borders = starts.filter(|start| **start > table_span().start).map(|start| BASE64.encode(start)).collect();
-    let cluster_version = survivors.iter().map(|survivor| survivor.version.0).max().unwrap_or_default();
+    let cluster_version = survivors.iter().map(|survivor| survivor.version).max().context("there is no survivor")?;
     let chunk_key = chunks.key.as_ref().map(|key| key.to_text());
     let (chunks, tail) = chunks.finish().await?;
-    let manifest = Manifest { layer: id.to_string(), cluster, cluster_version, chunks, borders, chunk_key };
-    Ok(layer::write_manifest(target, id, &manifest, tail).await? + manifest.chunks.iter().map(|chunk| chunk.bytes).sum::<u64>())
+    let manifest = Manifest { borders, chunk_key, ..Manifest::new(id, cluster, cluster_version, chunks) };
+    Ok(layer::write_manifest(target, id, &manifest, tail).await? + manifest.chunk_bytes())
 }
 
 async fn copy(store: &dyn Reader, first: Export, chunks: &ChunkWriter<'_>) -> Result<()> {
-    let (span, mut pending, mut next) = (first.span.clone(), Pending::default(), Some(first));
+    let (mut pending, mut next) = (Pending::default(), Some(first));
     while let Some(export) = next {
         let page = export.scan(store)?;
-        pending.add(&page.versions, &span);
-        if pending.is_full() {
-            chunks.write(std::mem::take(&mut pending), None).await?;
+        pending.add(&export, &page);
+        if chunks.is_full(&pending) {
+            chunks.write(std::mem::take(&mut pending), &None).await?;
         }
         next = page.rest;
     }
-    Ok(chunks.add_rest(pending, None).await?)
+    Ok(chunks.add_rest(pending, &None).await?)
 }

@@ -5,8 +5,8 @@ use meridian_clock::Timestamp;
 use meridian_replication::store::CLOSED_LAG;
 use meridian_sql::catalog::backup::{counter_spans, metadata_spans, table_span};
 use meridian_sql::catalog::replication::state::catalog_version_key;
-use meridian_storage::{Engine, Key, Span, mvcc};
-use meridian_txn::offline::resolve_intents;
+use meridian_storage::{Key, Span, Version, mvcc};
+use meridian_txn::offline::{Replica, resolve_intents_with};
 
 use super::survivor::Survivor;
 use crate::backup::time::Millis;
@@ -38,13 +38,15 @@ impl Plan {
         let mut cause =
             (span.clone(), if Some(limit) == archive_end { "the archive ends there" } else { "no replica is complete beyond it" });
 
-        let store_of =
-            |key: &[u8]| newest(survivors, &Span::point(Key::copy_from_slice(key))).map(|(at, _)| &survivors[at].engine as &dyn Engine);
+        let replica_of = |key: &[u8]| {
+            let survivor = &survivors[newest(survivors, &Span::point(Key::copy_from_slice(key)))?.0];
+            Some(Replica::new(&survivor.engine, survivor.closed_at(key).filter(|_| survivor.version >= Version::LARGE_CLUSTERS)))
+        };
         let usable = |best: Option<(usize, Timestamp)>| best.filter(|(_, complete)| *complete >= limit).map(|(survivor, _)| survivor);
         let mut complete = limit;
         for (span, best) in &candidates {
             let Some(survivor) = usable(*best) else { continue };
-            let decided = resolve_intents(&survivors[survivor].engine, span, limit, &store_of)?;
+            let decided = resolve_intents_with(&survivors[survivor].engine, span, limit, &replica_of)?;
             if decided < complete {
                 (complete, cause) = (decided, (span.clone(), "no survivor knows the outcome of a transaction"));
             }

@@ -3,6 +3,7 @@
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Component, Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -23,6 +24,8 @@ const PARTIAL_SUFFIX: &str = ".partial";
 
 #[derive(Debug)]
 pub(super) struct Directory {
+    /// The node's `--backup-dir`.
+    root: PathBuf,
     directory: PathBuf,
 }
 
@@ -36,16 +39,50 @@ impl Directory {
         if path.is_empty() {
             return Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, "the backup target is empty"));
         }
-        let directory = root.join(path);
+        Directory::inside(root.join(path), root).await
+    }
+
+    async fn inside(directory: PathBuf, root: PathBuf) -> Result<Directory> {
         file_operation(move || {
             if is_inside(&directory, &root) {
-                return Ok(Directory { directory });
+                return Ok(Directory { root, directory });
             }
             let message = format!("the target \"{}\" is outside of --backup-dir {}", directory.display(), root.display());
             Err(SqlError::new(SqlState::INSUFFICIENT_PRIVILEGE, message))
         })
         .await
     }
+
+    /// Writes a temporary file, and has `publish` give it its name.
+    async fn write_with(&self, name: &str, content: Vec<u8>, publish: fn(&Path, &Path) -> io::Result<bool>) -> Result<bool> {
+        let (directory, path) = (self.directory.clone(), self.directory.join(name));
+        let partial = directory.join(format!("{name}.{:08x}{PARTIAL_SUFFIX}", rand::random::<u32>()));
+        file_operation(move || {
+            let write = || {
+                let mut file = File::create_new(&partial)?;
+                file.write_all(&content)?;
+                file.sync_all()?;
+                let is_published = publish(&partial, &path)?;
+                File::open(&directory)?.sync_all().map(|()| is_published)
+            };
+            write().map_err(|error| {
+                _ = fs::remove_file(&partial);
+                failed("write", &path, &error)
+            })
+        })
+        .await
+    }
+}
+
+/// Returns whether `to` was absent. `from` is gone either way.
+fn rename_if_absent(from: &Path, to: &Path) -> io::Result<bool> {
+    let was_absent = match fs::hard_link(from, to) {
+        Ok(()) => true,
+        Err(_) if to.try_exists()? => false,
+        // The file system has no hard links.
+        Err(_) => return fs::rename(from, to).map(|()| true),
+    };
+    fs::remove_file(from).map(|()| was_absent)
 }
 
 #[async_trait]
@@ -70,6 +107,10 @@ impl Store for Directory {
             create().map_err(|error| failed("create", &directory, &error))
         })
         .await
+    }
+
+    async fn folder(&self, name: &str) -> Result<Arc<dyn Store>> {
+        Ok(Arc::new(Directory::inside(self.directory.join(name), self.root.clone()).await?))
     }
 
     async fn list(&self) -> Result<Vec<String>> {
@@ -97,22 +138,11 @@ impl Store for Directory {
     }
 
     async fn write(&self, name: &str, content: Vec<u8>) -> Result<()> {
-        let (directory, path) = (self.directory.clone(), self.directory.join(name));
-        let partial = directory.join(format!("{name}.{:08x}{PARTIAL_SUFFIX}", rand::random::<u32>()));
-        file_operation(move || {
-            let write = || {
-                let mut file = File::create_new(&partial)?;
-                file.write_all(&content)?;
-                file.sync_all()?;
-                fs::rename(&partial, &path)?;
-                File::open(&directory)?.sync_all()
-            };
-            write().map_err(|error| {
-                _ = fs::remove_file(&partial);
-                failed("write", &path, &error)
-            })
-        })
-        .await
+        self.write_with(name, content, |from, to| fs::rename(from, to).map(|()| true)).await.map(drop)
+    }
+
+    async fn write_if_absent(&self, name: &str, content: Vec<u8>) -> Result<bool> {
+        self.write_with(name, content, rename_if_absent).await
     }
 
     async fn delete(&self, names: Vec<String>) -> Result<()> {

@@ -1,36 +1,53 @@
 //! Files as the objects under a prefix in an S3 bucket.
 
 use std::fmt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::stream::{self, StreamExt};
 use meridian_sql::error::{Result, SqlError, SqlState};
-use object_store::aws::AmazonS3;
+use object_store::aws::{AmazonS3, Checksum};
 use object_store::list::{PaginatedListOptions, PaginatedListStore};
 use object_store::path::Path as ObjectPath;
-use object_store::{BackoffConfig, ClientOptions, ObjectStore, ObjectStoreExt, RetryConfig};
+use object_store::{ClientOptions, ObjectStore, ObjectStoreExt, PutMode, PutPayload, RetryConfig};
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep};
 
 use super::s3_config::BucketConfig;
+use super::s3_retry::{Failure, Remedy, Timeout, xml_element};
 use super::{FILE_BYTES_MAX, Store};
 use crate::backup::blocking;
 
-/// A request that takes longer counts as failed.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
-/// How long the client repeats a request after a lost connection, a `5xx` or a `429`.
-const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
-const RETRY_PAUSE_MAX: Duration = Duration::from_secs(3);
+/// A request is repeated for so long, and gets at least so many attempts.
+const RETRY_FOR: Duration = Duration::from_secs(30);
+const ATTEMPTS_MIN: u32 = 3;
+/// The pause between two attempts doubles from the first to the second of these.
+const RETRY_PAUSE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(3));
+/// S3's limit of names in one request.
+const DELETED_AT_ONCE: usize = 1000;
+/// A page of a listing, or a request that deletes files, gets as much time as a transfer of this size.
+const PAGE_BYTES: usize = 1 << 20;
 /// The characters of an error that a message repeats.
 const ERROR_CHARS_MAX: usize = 500;
 
 pub(super) struct S3 {
-    client: AmazonS3,
-    /// `s3://bucket/`
-    root: String,
+    bucket: Arc<Bucket>,
     /// Empty, or ends with a slash.
     prefix: String,
+}
+
+struct Bucket {
+    name: String,
+    config_file: PathBuf,
+    client: Mutex<Arc<Client>>,
+}
+
+struct Client {
+    s3: AmazonS3,
     secrets: Vec<String>,
+    sends_checksums: bool,
 }
 
 impl fmt::Debug for S3 {
@@ -56,15 +73,9 @@ impl S3 {
             let error = SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "this node has no buckets for backups");
             return Err(error.hint("Start it with --backup-s3-config."));
         };
-        let (bucket, prefix) = (bucket.to_owned(), if prefix.as_ref().is_empty() { String::new() } else { format!("{prefix}/") });
-        blocking(move || {
-            let connect = || {
-                let config = BucketConfig::find(&std::fs::read_to_string(&config_file).map_err(|error| error.to_string())?, &bucket)?;
-                Ok(S3 { client: client(&config, &bucket)?, root: format!("s3://{bucket}/"), prefix, secrets: config.secrets() })
-            };
-            connect().map_err(|why: String| SqlError::new(SqlState::CONFIG_FILE_ERROR, format!("--backup-s3-config: {why}")))
-        })
-        .await
+        let client = Mutex::new(Client::connect(&config_file, bucket, false).await?);
+        let prefix = if prefix.as_ref().is_empty() { String::new() } else { format!("{prefix}/") };
+        Ok(S3 { bucket: Arc::new(Bucket { name: bucket.to_owned(), config_file, client }), prefix })
     }
 
     fn object(&self, name: &str) -> Result<ObjectPath> {
@@ -72,29 +83,102 @@ impl S3 {
             .map_err(|error| SqlError::new(SqlState::INVALID_PARAMETER_VALUE, error.to_string()))
     }
 
-    fn failed(&self, action: &str, name: &str, error: &object_store::Error) -> SqlError {
-        let code = match error {
-            object_store::Error::NotFound { .. } => SqlState::UNDEFINED_FILE,
-            object_store::Error::PermissionDenied { .. } | object_store::Error::Unauthenticated { .. } => SqlState::INSUFFICIENT_PRIVILEGE,
-            _ => SqlState::IO_ERROR,
-        };
-        let innermost = std::iter::successors(Some(error as &dyn std::error::Error), |&error| error.source()).last();
-        let reason = reason(&innermost.map(ToString::to_string).unwrap_or_default(), &self.secrets);
-        SqlError::new(code, format!("could not {action} \"{}\": {reason}", self.path(name)))
+    /// Sends a request, and repeats it while that may help. `action` and `name` are for the message.
+    async fn request<T, F>(&self, action: &str, name: &str, send: impl Fn(AmazonS3, Timeout) -> F) -> Result<T>
+    where
+        F: Future<Output = Result<T, Failure>>,
+    {
+        let (began, mut attempts, mut timeout, mut pause) = (Instant::now(), 0, Timeout::FIRST, RETRY_PAUSE.0);
+        loop {
+            let client = self.bucket.client.lock().clone();
+            let failure = match send(client.s3.clone(), timeout).await {
+                Ok(answer) => return Ok(answer),
+                Err(failure) => failure,
+            };
+            attempts += 1;
+            let is_exhausted = attempts >= ATTEMPTS_MIN && began.elapsed() >= RETRY_FOR;
+            if is_exhausted || !self.bucket.apply(failure.remedy(), &client).await {
+                let code = match failure.status() {
+                    Some(404) => SqlState::UNDEFINED_FILE,
+                    Some(401 | 403) => SqlState::INSUFFICIENT_PRIVILEGE,
+                    _ => SqlState::IO_ERROR,
+                };
+                let reason = reason(&failure.text(), &client.secrets);
+                return Err(SqlError::new(code, format!("could not {action} \"{}\": {reason}", self.path(name))));
+            }
+            if matches!(failure, Failure::NoAnswer(_)) {
+                timeout = timeout.doubled();
+            }
+            sleep(pause.mul_f64(rand::random_range(0.5..1.0))).await;
+            pause = RETRY_PAUSE.1.min(2 * pause);
+        }
     }
 }
 
-fn client(config: &BucketConfig, bucket: &str) -> Result<AmazonS3, String> {
-    let backoff = BackoffConfig { max_backoff: RETRY_PAUSE_MAX, ..BackoffConfig::default() };
-    let retry = RetryConfig { backoff, max_retries: usize::MAX, retry_timeout: RETRY_TIMEOUT };
-    let options = ClientOptions::new().with_timeout(REQUEST_TIMEOUT).with_allow_http(config.is_plain_http());
-    config.builder()?.with_bucket_name(bucket).with_retry(retry).with_client_options(options).build().map_err(|error| error.to_string())
+impl Bucket {
+    /// Prepares the next attempt after one of `used` has failed. Returns whether there should be one.
+    async fn apply(&self, remedy: Remedy, used: &Client) -> bool {
+        let sends_checksums = match remedy {
+            Remedy::Nothing => return false,
+            Remedy::Repeat => return true,
+            Remedy::NewToken | Remedy::OtherCredentials => used.sends_checksums,
+            Remedy::Checksum => true,
+        };
+        // The file may be in the middle of its renewal.
+        let Ok(new) = Client::connect(&self.config_file, &self.name, sends_checksums).await else { return remedy == Remedy::NewToken };
+        let differs = (&new.secrets, new.sends_checksums) != (&used.secrets, used.sends_checksums);
+        *self.client.lock() = new;
+        differs || remedy == Remedy::NewToken
+    }
+}
+
+impl Client {
+    async fn connect(config_file: &Path, bucket: &str, sends_checksums: bool) -> Result<Arc<Client>> {
+        let (config_file, bucket) = (config_file.to_owned(), bucket.to_owned());
+        let connect = move || -> Result<Client, String> {
+            let config = BucketConfig::find(&std::fs::read_to_string(&config_file).map_err(|error| error.to_string())?, &bucket)?;
+            // `S3::request` has the time limits and the retries.
+            let options = ClientOptions::new().with_timeout_disabled().with_allow_http(config.is_plain_http());
+            let retry = RetryConfig { max_retries: 0, ..RetryConfig::default() };
+            let mut builder = config.builder()?.with_bucket_name(&bucket).with_retry(retry).with_client_options(options);
+            if sends_checksums {
+                builder = builder.with_checksum_algorithm(Checksum::SHA256);
+            }
+            Ok(Client { s3: builder.build().map_err(|error| error.to_string())?, secrets: config.secrets(), sends_checksums })
+        };
+        let invalid = |why: String| SqlError::new(SqlState::CONFIG_FILE_ERROR, format!("--backup-s3-config: {why}"));
+        blocking(move || connect().map(Arc::new).map_err(invalid)).await
+    }
+}
+
+/// Returns whether the object was absent.
+async fn put_if_absent(s3: AmazonS3, timeout: Timeout, object: &ObjectPath, content: PutPayload) -> Result<bool, Failure> {
+    let bytes = content.content_length();
+    match timeout.limit(bytes, s3.put_opts(object, content.clone(), PutMode::Create.into())).await {
+        Err(failure) if matches!(failure.status(), Some(304 | 409 | 412)) => Ok(false),
+        // The store has no conditional writes.
+        Err(failure) if failure.status() == Some(501) => match timeout.limit(0, s3.head(object)).await {
+            Err(failure) if failure.status() == Some(404) => timeout.limit(bytes, s3.put(object, content)).await.map(|_| true),
+            found => found.map(|_| false),
+        },
+        written => written.map(|_| true),
+    }
+}
+
+async fn delete_all(s3: AmazonS3, objects: Vec<ObjectPath>) -> object_store::Result<()> {
+    let mut outcomes = s3.delete_stream(stream::iter(objects).map(Ok).boxed());
+    while let Some(outcome) = outcomes.next().await {
+        match outcome {
+            Ok(_) | Err(object_store::Error::NotFound { .. }) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(())
 }
 
 /// What an error says, without credentials. The answer to a wrong signature repeats the whole request, so only its code and message are kept.
 fn reason(error: &str, secrets: &[String]) -> String {
-    let element = |name: &str| Some(error.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
-    let said = match (element("Code"), element("Message")) {
+    let said = match (xml_element(error, "Code"), xml_element(error, "Message")) {
         (Some(code), message) => format!("{code}: {}", message.unwrap_or_default()),
         (None, _) => error.split('<').next().unwrap_or_default().trim_end_matches([':', ' ']).to_owned(),
     };
@@ -105,7 +189,7 @@ fn reason(error: &str, secrets: &[String]) -> String {
 #[async_trait]
 impl Store for S3 {
     fn path(&self, name: &str) -> String {
-        format!("{}{}{name}", self.root, self.prefix)
+        format!("s3://{}/{}{name}", self.bucket.name, self.prefix)
     }
 
     fn is_local(&self) -> bool {
@@ -117,12 +201,19 @@ impl Store for S3 {
         Ok(())
     }
 
+    async fn folder(&self, name: &str) -> Result<Arc<dyn Store>> {
+        Ok(Arc::new(S3 { bucket: self.bucket.clone(), prefix: format!("{}{name}/", self.prefix) }))
+    }
+
     async fn list(&self) -> Result<Vec<String>> {
-        let (mut names, mut page_token) = (Vec::new(), None);
+        let (mut names, mut page_token) = (Vec::new(), None::<String>);
+        let prefix = Some(self.prefix.as_str()).filter(|prefix| !prefix.is_empty());
         loop {
-            let options = PaginatedListOptions { delimiter: Some("/".into()), page_token, ..PaginatedListOptions::default() };
-            let prefix = Some(self.prefix.as_str()).filter(|prefix| !prefix.is_empty());
-            let page = self.client.list_paginated(prefix, options).await.map_err(|error| self.failed("list", "", &error))?;
+            let list = |s3: AmazonS3, timeout: Timeout| {
+                let options = PaginatedListOptions { delimiter: Some("/".into()), page_token: page_token.clone(), ..Default::default() };
+                async move { timeout.limit(PAGE_BYTES, s3.list_paginated(prefix, options)).await }
+            };
+            let page = self.request("list", "", list).await?;
             names.extend(page.result.objects.iter().filter_map(|object| object.location.filename()).map(str::to_owned));
             page_token = page.page_token;
             if page_token.is_none() {
@@ -132,26 +223,34 @@ impl Store for S3 {
     }
 
     async fn read(&self, name: &str) -> Result<Vec<u8>> {
-        let object = self.client.get(&self.object(name)?).await.map_err(|error| self.failed("read", name, &error))?;
-        if object.meta.size > FILE_BYTES_MAX as u64 {
-            return Err(SqlError::new(SqlState::IO_ERROR, format!("\"{}\" is larger than any file of a backup", self.path(name))));
-        }
-        object.bytes().await.map(Vec::from).map_err(|error| self.failed("read", name, &error))
+        let object = &self.object(name)?;
+        let read = |s3: AmazonS3, timeout: Timeout| async move {
+            // A slow read puts no commit at risk, so it waits longer than a write before it is repeated.
+            let found = timeout.doubled().limit(0, s3.get(object)).await?;
+            match usize::try_from(found.meta.size).ok().filter(|bytes| *bytes <= FILE_BYTES_MAX) {
+                Some(bytes) => timeout.limit(bytes, found.bytes()).await.map(Some),
+                None => Ok(None),
+            }
+        };
+        let too_large = || SqlError::new(SqlState::IO_ERROR, format!("\"{}\" is larger than any file of a backup", self.path(name)));
+        self.request("read", name, read).await?.map(Vec::from).ok_or_else(too_large)
     }
 
     async fn write(&self, name: &str, content: Vec<u8>) -> Result<()> {
-        self.client.put(&self.object(name)?, content.into()).await.map(drop).map_err(|error| self.failed("write", name, &error))
+        let (object, bytes, content) = (&self.object(name)?, content.len(), &PutPayload::from(content));
+        let write = |s3: AmazonS3, timeout: Timeout| async move { timeout.limit(bytes, s3.put(object, content.clone())).await };
+        self.request("write", name, write).await.map(drop)
     }
 
-    /// The client sends a thousand names in a request, which is S3's limit.
+    async fn write_if_absent(&self, name: &str, content: Vec<u8>) -> Result<bool> {
+        let (object, content) = (&self.object(name)?, PutPayload::from(content));
+        self.request("write", name, |s3, timeout| put_if_absent(s3, timeout, object, content.clone())).await
+    }
+
     async fn delete(&self, names: Vec<String>) -> Result<()> {
-        let objects: Vec<ObjectPath> = names.iter().map(|name| self.object(name)).collect::<Result<_>>()?;
-        let mut outcomes = self.client.delete_stream(stream::iter(objects).map(Ok).boxed());
-        while let Some(outcome) = outcomes.next().await {
-            match outcome {
-                Ok(_) | Err(object_store::Error::NotFound { .. }) => {}
-                Err(error) => return Err(self.failed("delete files in", "", &error)),
-            }
+        for some in names.chunks(DELETED_AT_ONCE) {
+            let objects: Vec<ObjectPath> = some.iter().map(|name| self.object(name)).collect::<Result<_>>()?;
+            self.request("delete files in", "", |s3, timeout| timeout.limit(PAGE_BYTES, delete_all(s3, objects.clone()))).await?;
         }
         Ok(())
     }

@@ -9,19 +9,22 @@ use bytes::Bytes;
 use meridian_clock::Timestamp;
 use meridian_storage::key::{KEY_MAX, prefix_end};
 use meridian_storage::mvcc::ExportedVersion;
-use meridian_storage::{Key, Span};
+use meridian_storage::{Key, Span, Version};
 use meridian_txn::api::span_config::borders::border_key;
 use meridian_txn::api::span_config::span_config_rows;
 use meridian_txn::api::{CountState, Expect, KvTxn, LockStrength, LockWait, Locking};
 
-use super::colocation::ordinary_key;
-use super::descriptor::{FIRST_USER_OID, Oid, RelationKind};
+use super::colocation::{Buckets, area, ordinary_key};
+use super::descriptor::{FIRST_USER_OID, Oid, RelationDescriptor, RelationKind};
 use super::follow::{each_row, oid_at_end, read_version};
 use super::garbage::Garbage;
 use super::keys::{CATALOG_STORAGE, SEQUENCE_STORAGE, table_prefix};
 use super::log::ChangeLog;
 use super::objects::Kind;
-use super::store::{CatalogStore, Descriptor, LOG_KEY, VERSION_KEY, catalog_key, decode, descriptor_key, encode, garbage_prefix, read};
+use super::snapshot::CatalogSnapshot;
+use super::store::{
+    CatalogStore, Descriptor, LOG_KEY, VERSION_KEY, catalog_key, decode, described_there, descriptor_key, encode, garbage_prefix, read,
+};
 use crate::error::{Result, SqlError, SqlState};
 
 /// The counter of transaction IDs is stored like a sequence with this OID.
@@ -35,6 +38,13 @@ pub fn table_span() -> Span {
 /// The storage id in a key of [`table_span`].
 pub fn storage_of(key: &[u8]) -> Option<Oid> {
     ordinary_key(key).get(1..)?.first_chunk().map(|id| Oid::from_be_bytes(*id))
+}
+
+/// The keys that may hold the rows and index entries of a relation. A co-located table also has keys in the buckets of its database.
+pub fn storage_spans(relation: &RelationDescriptor) -> Vec<Span> {
+    let Some(table) = relation.table() else { return Vec::new() };
+    let buckets = Buckets::of(&table.primary).map(|buckets| area(buckets.database));
+    [table_prefix(table.storage_id)].into_iter().chain(buckets).map(Span::prefix).collect()
 }
 
 /// The other keys that a backup holds: placement, the catalog and sequences. The login secret and the leases of gateways stay with their cluster.
@@ -193,12 +203,24 @@ impl CatalogImage {
         self.dropped[..self.dropped.partition_point(|prefix| prefix[..] <= *key)].last().is_some_and(|prefix| key.starts_with(prefix))
     }
 
-    /// The rows of the catalog and of sequences.
-    pub(super) fn catalog_rows(&self) -> impl Iterator<Item = (&Key, &Bytes)> {
-        self.catalog.iter()
+    pub(super) fn descriptors(&self) -> Result<Vec<Descriptor>> {
+        self.catalog.iter().filter(|(key, _)| described_there(key).is_some()).map(|(_, row)| Descriptor::from_stored(row)).collect()
     }
 
-    /// One of those.
+    /// Its descriptors, decoded.
+    pub fn snapshot(&self) -> Result<CatalogSnapshot> {
+        let mut catalog = CatalogSnapshot::default();
+        self.descriptors()?.into_iter().for_each(|descriptor| catalog.insert(descriptor));
+        Ok(catalog)
+    }
+
+    /// Replaces a descriptor, in the forms of `version`.
+    pub(super) fn replace(&mut self, descriptor: &Descriptor, version: Version) -> Result<()> {
+        self.catalog.insert(descriptor.key(), descriptor.to_stored(version)?);
+        Ok(())
+    }
+
+    /// A row of the catalog or of a sequence.
     pub(super) fn catalog_row(&self, key: &Key) -> Option<&Bytes> {
         self.catalog.get(key)
     }
@@ -233,6 +255,12 @@ impl CatalogStore {
             })
         })
         .await
+    }
+
+    /// Whether a restore of the whole cluster has begun, and has not ended.
+    pub async fn is_being_restored(&self) -> Result<bool> {
+        let row = self.internal(|txn| Box::pin(read(txn, oid_counter_key()))).await?;
+        Ok(row.as_deref().map(decode_oid_counter).transpose()?.is_some_and(|(_, name)| !name.is_empty()))
     }
 
     /// Replaces the catalog and the sequences with the image's, which ends the restore called `name`.

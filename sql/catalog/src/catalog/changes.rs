@@ -423,6 +423,11 @@ impl CatalogChanges {
         std::mem::take(&mut self.relied).into_iter().collect()
     }
 
+    /// The placements that confine rows in a way in which the changed tables were not confined before.
+    pub fn new_confinements(&self) -> Vec<meridian_txn::api::span_config::SpanConfig> {
+        self.placing.new_confinements(&self.snapshot)
+    }
+
     /// Has ranges made for new tables whose rows may not be everywhere. Before [`CatalogChanges::flush`].
     pub async fn prepare_ranges(&mut self, kv: &dyn Kv, txn: &mut dyn KvTxn) -> Result<()> {
         self.placing.prepare(&self.snapshot, kv, txn).await

@@ -15,6 +15,7 @@ use crate::functions::registry::needs_extension;
 use crate::functions::{all_functions, extension_of, functions_named, operators_named, quote_ident};
 use crate::grammar::CloneTree;
 use crate::grammar::ast_extensions::ExprNode;
+use crate::pg_cron;
 use crate::types::{DataType, own};
 
 /// An extension whose types and functions are built in.
@@ -56,14 +57,18 @@ pub const EXTENSIONS: [BuiltInExtension; 18] = [
 
 const VECTOR: BuiltInExtension = built_in("vector", "0.8.1", "vector, halfvec and sparsevec, with indexes for nearest-neighbor search");
 
+const PG_CRON: BuiltInExtension = built_in(pg_cron::EXTENSION, "1.6", "runs SQL on a schedule, once in the cluster");
+
 /// All built-in extensions, by name.
 pub fn all_extensions() -> impl Iterator<Item = &'static BuiltInExtension> {
-    EXTENSIONS.iter().chain([&VECTOR])
+    let (before, after) = EXTENSIONS.split_at(EXTENSIONS.partition_point(|extension| extension.name < PG_CRON.name));
+    before.iter().chain([&PG_CRON]).chain(after).chain([&VECTOR])
 }
 
 /// The cluster version from which a database may create an extension.
 pub fn available_since(extension: &str) -> Version {
     match extension {
+        pg_cron::EXTENSION => Version::LARGE_CLUSTERS,
         "vector" => Version::SPILLED_WRITES,
         _ if must_be_created(extension) => CREATED_SINCE,
         _ => Version::OLDEST,

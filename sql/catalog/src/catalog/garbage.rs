@@ -10,7 +10,7 @@
 //!
 //! The value of a note names the buckets of a co-located table, and is empty otherwise.
 //!
-//! Every node checks the notes periodically. Once no transaction can read at a time before a note was written, the node removes all keys under its prefix,
+//! A job checks the notes periodically. Once no transaction can read at a time before a note was written, the job removes all keys under its prefix,
 //! with one range deletion for each range, and then the note. Until then the rows cost nothing but their place on the disk.
 //!
 //! **Why it is safe.** Storage and index ids are never given out twice, so nothing new can come to live under a noted prefix. A transaction that read the
@@ -34,10 +34,8 @@ use super::locality::{Placing, forget_area};
 use super::store::{CatalogStore, garbage_key, garbage_prefix};
 use crate::error::Result;
 
-/// How often a node looks for notes.
-const LOOK_EVERY: Duration = Duration::from_secs(60);
-/// How often it looks while it knows of a note. A full disk takes no writes until the rows are removed.
-const LOOK_AGAIN: Duration = Duration::from_secs(10);
+/// The pause between two collections. A full disk takes no writes until the rows are removed.
+pub const COLLECT_EVERY: Duration = Duration::from_secs(10);
 
 /// What is to be deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -81,18 +79,21 @@ impl Garbage {
     }
 }
 
-/// Looks for garbage for as long as the node lives.
+/// Collects for as long as it is polled, for programs that run no jobs.
 pub async fn run(store: &CatalogStore) {
     let mut collector = Collector::default();
     loop {
-        tokio::time::sleep(if collector.seen.is_empty() { LOOK_EVERY } else { LOOK_AGAIN }).await;
-        match collector.collect(store).await {
-            Ok(0) => {}
-            Ok(cleared) => tracing::info!(cleared, "the rows of dropped tables and indexes were removed"),
-            // The notes stay: the next look goes on.
-            Err(error) => tracing::debug!(%error, "removing rows of dropped tables was interrupted"),
+        tokio::time::sleep(COLLECT_EVERY).await;
+        if let Err(error) = collector.collect(store).await {
+            tracing::debug!(%error, "removing rows of dropped tables was interrupted");
         }
     }
+}
+
+/// Whether there is any note.
+pub async fn exists(store: &CatalogStore) -> Result<bool> {
+    let page = store.internal(|txn| Box::pin(async move { Ok(txn.scan(scan(Span::prefix(garbage_prefix()), 1)).await?) })).await?;
+    Ok(!page.rows.is_empty() || page.resume.is_some())
 }
 
 /// What one node knows of the notes: when each was written.
@@ -120,9 +121,15 @@ impl Collector {
                 !store.latest().databases.contains_key(database) && notes.values().flatten().all(|other| other.database != *database)
             };
             forget(store, garbage, buckets, buckets.map(|buckets| buckets.database).filter(is_unused)).await?;
+            self.seen.remove(&garbage);
             cleared += 1;
         }
         Ok(cleared)
+    }
+
+    /// The notes that the last collection has left.
+    pub fn waiting(&self) -> u64 {
+        self.seen.len() as u64
     }
 }
 

@@ -77,6 +77,7 @@ pub mod partition;
 pub mod pinned;
 pub mod predefined;
 pub mod replication;
+pub mod restore_pauses;
 pub mod routine;
 pub mod row_ttl;
 pub mod snapshot;

@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use super::descriptor::*;
 use super::uses;
+use crate::{dependency, visits};
 
 /// What an object is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -84,6 +85,9 @@ pub trait Described {
 
 impl Described for DatabaseDescriptor {
     const KIND: Kind = Kind::Database;
+    fn references(&self) -> Vec<Oid> {
+        self.regions.iter().map(|_| dependency::Used::Regions.key()).collect()
+    }
     fn named(&self) -> Option<(Oid, &str)> {
         Some((0, &self.name))
     }
@@ -109,7 +113,7 @@ impl Described for RelationDescriptor {
         None
     }
     fn references(&self) -> Vec<Oid> {
-        super::dependencies::of_relation(self)
+        dependency::of_relation(self)
     }
 }
 
@@ -148,6 +152,7 @@ impl<T: Described> Objects<T> {
     /// The object of this OID.
     pub fn get(&self, oid: &Oid) -> Option<&Arc<T>> {
         uses::object(T::KIND, *oid);
+        visits::count();
         self.by_oid.get(oid)
     }
 
@@ -170,7 +175,7 @@ impl<T: Described> Objects<T> {
     /// All of them, by OID.
     pub fn iter(&self) -> impl Iterator<Item = (&Oid, &Arc<T>)> {
         uses::everything();
-        self.by_oid.iter()
+        self.by_oid.iter().inspect(|_| visits::count())
     }
 
     /// All of them, by OID.
@@ -180,8 +185,17 @@ impl<T: Described> Objects<T> {
 
     /// Those that refer to a type or relation, by OID. A later one may too, so the caller relies on the whole catalog.
     pub fn users_of(&self, used: Oid) -> impl Iterator<Item = &Arc<T>> {
+        self.users_with_oids(used).map(|(_, user)| user)
+    }
+
+    pub(crate) fn users_with_oids(&self, used: Oid) -> impl Iterator<Item = (&Oid, &Arc<T>)> {
         uses::everything();
-        self.users.range((used, 0)..=(used, Oid::MAX)).filter_map(|(_, user)| self.by_oid.get(user))
+        self.users.range((used, 0)..=(used, Oid::MAX)).filter_map(|(_, user)| self.by_oid.get_key_value(user)).inspect(|_| visits::count())
+    }
+
+    /// The last of those whose OID is below `oid`.
+    pub(crate) fn user_before(&self, used: Oid, oid: Oid) -> Option<&Arc<T>> {
+        self.get(&self.users.get_prev(&(used, oid.checked_sub(1)?)).filter(|(key, _)| *key == used)?.1)
     }
 
     /// All OIDs.

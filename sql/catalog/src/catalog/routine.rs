@@ -44,6 +44,9 @@ pub struct Overloads {
 
 impl Described for Overloads {
     const KIND: Kind = Kind::Routines;
+    fn references(&self) -> Vec<Oid> {
+        crate::dependency::of_routines(self)
+    }
     fn named(&self) -> Option<(Oid, &str)> {
         Some((self.schema, &self.name))
     }

@@ -8,7 +8,7 @@
 //!   CATALOG ‖ 'n' ‖ kind ‖ be32 where ‖ name   → the object of this name in a schema, in a database, or (0) in the cluster
 //!   CATALOG ‖ 'o'                       → next free OID (taken in blocks, outside transactions), and the name of an unfinished restore (`backup`)
 //!   CATALOG ‖ 'k'                       → a secret for logins (`login_secret`)
-//!   CATALOG ‖ 'k' ‖ …                   → replication slots, and the positions of subscriptions (`replication::state`)
+//!   CATALOG ‖ 'k' ‖ …                   → replication slots, the positions of subscriptions (`replication::state`), and jobs
 //!   CATALOG ‖ 's' ‖ be32 oid            → rows of a table, as ANALYZE counted them
 //!   CATALOG ‖ 't' ‖ be32 oid            → what ANALYZE found out about its columns
 //!   CATALOG ‖ 'c' ‖ be32 oid            → how much was written to it since
@@ -332,6 +332,7 @@ impl CatalogStore {
         txn.rely_on(&changes.take_relied(), catalog.stored.whole(), at);
         changes.flush(txn).await?;
         let sealed = changes.seal(txn, LockWait::Block(None)).await?;
+        crate::fence::apply(txn);
         txn.commit().await?;
         sealed.into_iter().for_each(|committed| self.adopt(committed));
         Ok(())
@@ -347,7 +348,10 @@ impl CatalogStore {
         let mut tries = 0;
         loop {
             let outcome = match work(txn.as_mut()).await {
-                Ok(value) => txn.commit().await.map(|_| value).map_err(SqlError::from),
+                Ok(value) => {
+                    crate::fence::apply(txn.as_mut());
+                    txn.commit().await.map(|_| value).map_err(SqlError::from)
+                }
                 Err(error) => Err(error),
             };
             match outcome {

@@ -40,6 +40,16 @@ impl Home {
         Home { node: kv.node().0, life: kv.now().as_raw() }
     }
 
+    /// A restore that outlives its node. No node has the id 0, and no other restore has this first OID.
+    pub fn of_restore(first_oid: Oid) -> Self {
+        Home { node: 0, life: first_oid.into() }
+    }
+
+    /// The prefix of the notes of this life alone.
+    pub fn own_prefix(self) -> Vec<u8> {
+        [&self.prefix()[..], &self.life.to_be_bytes()].concat()
+    }
+
     pub fn prefix(self) -> Vec<u8> {
         [&b"e"[..], &self.node.to_be_bytes()].concat()
     }

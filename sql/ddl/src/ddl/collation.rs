@@ -14,6 +14,7 @@ use crate::catalog::pinned::{Definition, definitions};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::store::Descriptor;
 use crate::catalog::types::TypeDescriptor;
+use crate::dependency::Used;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{CollationAction, CollationStatement};
 use crate::functions::collation::open;
@@ -242,9 +243,12 @@ impl DdlRun<'_> {
             let mut texts = ty.domain().into_iter().flat_map(|domain| domain.checks.iter().map(|c| &c.expression).chain(&domain.default));
             (ty.database == self.database && texts.any(|text| names(text))).then(|| format!("type {}", ty.name))
         };
-        let mut here = self.catalog().relations.values().filter(|relation| relation.database == self.database);
+        let mut here = self.relations_using(&[Used::Name(&own.name)]);
         let user = here.find_map(|relation| user(relation).or_else(|| in_definition(relation)));
-        let Some(user) = user.or_else(|| self.catalog().types.values().find_map(|ty| in_domain(ty))) else { return Ok(()) };
+        let user = user.or_else(|| self.types_using(&[Used::Name(&own.name)]).find_map(|ty| in_domain(ty)));
+        let in_routine = |text: &str| names(text) || uses_collation(Definition::Query, text, &own.name);
+        let routines = self.routines_using(&[Used::Name(&own.name)], |routine| routine.definitions().any(|text| in_routine(text)));
+        let Some(user) = user.or_else(|| Some(format!("function {}", self.shown_routine(routines.first()?)))) else { return Ok(()) };
         let message = format!("cannot drop collation {} because other objects depend on it", own.name);
         let detail = format!("{user} depends on collation {}", own.name);
         Err(SqlError::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, message).detail(detail))

@@ -1,5 +1,6 @@
 //! Extensions: those that are built in have a name, a version and nothing to install.
 
+use meridian_sql_catalog::pg_cron;
 use sqlparser::ast;
 
 use super::DdlRun;
@@ -11,6 +12,7 @@ use crate::catalog::store::Descriptor;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{CreateExtension, DropObjects, ExtensionAction};
 use crate::functions::{all_functions, extension_of};
+use crate::rights::check::refused;
 use crate::types::DataType;
 
 impl DdlRun<'_> {
@@ -47,6 +49,7 @@ impl DdlRun<'_> {
             return Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message));
         }
         let schema = match &create.schema {
+            schema if name == pg_cron::EXTENSION => self.schema_of_pg_cron(schema.as_deref())?,
             Some(schema) => self.schema_oid(schema)?,
             None => self.creation_schema()?,
         };
@@ -63,6 +66,19 @@ impl DdlRun<'_> {
         });
         self.changes.put(Descriptor::Database(database));
         Ok(())
+    }
+
+    /// The owner of its tables can run statements as any role.
+    fn schema_of_pg_cron(&self, named: Option<&str>) -> Result<Oid> {
+        if !self.rights().is_superuser() {
+            return Err(refused("permission denied to create extension \"pg_cron\"").hint("Must be superuser to create this extension."));
+        }
+        let misplaced = "extension \"pg_cron\" must be installed in schema \"pg_catalog\"";
+        if matches!(named, None | Some("pg_catalog")) {
+            Ok(PG_CATALOG_OID)
+        } else {
+            Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, misplaced))
+        }
     }
 
     fn check_prerequisites(&self, name: &str) -> Result<()> {
@@ -109,14 +125,14 @@ impl DdlRun<'_> {
                 let message = format!("version \"{}\" of extension \"{name}\" is already installed", built_in.version);
                 self.notice(SqlState::SUCCESS, message);
             }
-            (ExtensionAction::SetSchema(schema), Some(at)) => {
+            (ExtensionAction::SetSchema(schema), Some(at)) if name != pg_cron::EXTENSION => {
                 let schema = self.schema_oid(schema)?;
                 if std::mem::replace(&mut database.extensions[at].schema, schema) != schema {
                     self.names_must_be_free(name, schema)?;
                 }
                 self.changes.put(Descriptor::Database(database));
             }
-            (ExtensionAction::SetSchema(_), None) => {
+            (ExtensionAction::SetSchema(_), _) => {
                 let message = format!("extension \"{name}\" does not support SET SCHEMA");
                 return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message));
             }

@@ -91,6 +91,7 @@ mod typed;
 pub(crate) mod types;
 mod unlogged;
 mod user_objects;
+mod users;
 pub(crate) mod vector_index;
 mod view;
 

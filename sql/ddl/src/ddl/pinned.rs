@@ -1,7 +1,6 @@
 //! Keeps stored definitions right when a schema change gives columns other ids, or a collation another name.
 
 use std::ops::ControlFlow;
-use std::sync::Arc;
 
 use sqlparser::ast::{self, Expr, ObjectName};
 
@@ -12,12 +11,13 @@ use crate::catalog::pinned::{self, Definition, PinnedRelation, Tree, each_defini
 use crate::catalog::routine::Body;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::types::{TypeDescriptor, TypeKind};
+use crate::dependency::Used;
 use crate::error::Result;
 use crate::grammar::walk;
 
 impl DdlRun<'_> {
-    /// Applies `change` to every definition in the database whose text contains `needle`.
-    fn rewrite_definitions(&mut self, needle: &str, change: &dyn Fn(&mut Tree)) -> Result<()> {
+    /// Applies `change` to every definition in the database that may use `used`, and whose text contains `needle`.
+    fn rewrite_definitions(&mut self, used: Used<'_>, needle: &str, change: &dyn Fn(&mut Tree)) -> Result<()> {
         let mut outcome = Ok(());
         let mut rewrite = |definition: Definition, text: &mut String| {
             if text.contains(needle) {
@@ -27,10 +27,10 @@ impl DdlRun<'_> {
                 }
             }
         };
-        let (relations, types) = self.with_definitions(self.catalog().relations.values().collect(), &mut rewrite);
+        let (relations, types) = self.with_definitions(&[used], &mut rewrite);
         relations.into_iter().for_each(|relation| self.changes.put_relation(relation));
         types.into_iter().for_each(|ty| self.put_type(ty));
-        for mut routine in self.routines_where(|routine| routine.definitions().any(|text| text.contains(needle))) {
+        for mut routine in self.routines_using(&[used], |routine| routine.definitions().any(|text| text.contains(needle))) {
             match &mut routine.body {
                 Body::Return(text) => rewrite(Definition::Query, text),
                 Body::Atomic(statements) => statements.iter_mut().for_each(|text| rewrite(Definition::Query, text)),
@@ -41,21 +41,21 @@ impl DdlRun<'_> {
         outcome
     }
 
-    /// Those of `candidates`, and of the domains of the database, whose definitions `rewrite` changes, with those changes.
+    /// The relations and the domains that may use `used` and whose definitions `rewrite` changes, with those changes.
     pub(super) fn with_definitions(
         &self,
-        candidates: Vec<&Arc<RelationDescriptor>>,
+        used: &[Used<'_>],
         rewrite: &mut dyn FnMut(Definition, &mut String),
     ) -> (Vec<RelationDescriptor>, Vec<TypeDescriptor>) {
         let (mut relations, mut types) = (Vec::new(), Vec::new());
-        for old in candidates.into_iter().filter(|relation| relation.database == self.database) {
+        for old in self.relations_using(used) {
             let mut relation = old.as_ref().clone();
             each_definition(&mut relation, rewrite);
             if relation != **old {
                 relations.push(relation);
             }
         }
-        for old in self.catalog().types.values().filter(|ty| ty.database == self.database) {
+        for old in self.types_using(used) {
             let mut ty = old.as_ref().clone();
             if let TypeKind::Domain(domain) = &mut ty.kind {
                 let default = Definition::Default(domain.base, domain.typmod);
@@ -83,7 +83,7 @@ impl DdlRun<'_> {
                 new.iter().find(|column| Some(column.name) == name).map_or(u32::MAX, |column| column.id)
             };
             if old.len() != new.len() || old.iter().zip(1..).any(|(column, at)| column.id != at || new_id(at) != at) {
-                self.rewrite_definitions(&format!("\"@{oid}"), &|tree| renumber(tree, oid, &new_id))?;
+                self.rewrite_definitions(Used::Object(oid), &format!("\"@{oid}"), &|tree| renumber(tree, oid, &new_id))?;
             }
         }
         Ok(())
@@ -91,21 +91,19 @@ impl DdlRun<'_> {
 
     /// Columns, indexes and definitions name a collation by its name, which is unique in the database.
     pub(super) fn follow_collation(&mut self, old: &str, new: &str) -> Result<()> {
-        let catalog = self.catalog().clone();
         let rename = |name: &mut String| {
             if name == old {
                 new.clone_into(name);
             }
         };
-        let database = self.database;
-        for before in catalog.relations.values().filter(|relation| relation.database == database) {
+        for before in self.relations_using(&[Used::Name(old)]).cloned().collect::<Vec<_>>() {
             let mut relation = before.as_ref().clone();
             each_collation(&mut relation, &rename);
-            if relation != **before {
+            if relation != *before {
                 self.changes.put_relation(relation);
             }
         }
-        self.rewrite_definitions("COLLATE", &|tree| {
+        self.rewrite_definitions(Used::Name(old), "COLLATE", &|tree| {
             let _ = walk::visit_expressions_mut(tree, |expr| {
                 for collation in collations_in(expr).into_iter().filter(|collation| is_named(collation, old)) {
                     *collation = ObjectName::from(vec![pinned::identifier(new)]);

@@ -12,6 +12,7 @@ use crate::catalog::pinned::{self, Definition};
 use crate::catalog::store::Descriptor;
 use crate::catalog::types::references;
 use crate::catalog::uses;
+use crate::dependency::{Used, with_partitions};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{DropObjects, ObjectWord, Truncate};
 use crate::types::DataType;
@@ -257,24 +258,23 @@ impl DdlRun<'_> {
     }
 
     pub(super) fn sequences_owned_by(&self, table: Oid) -> Vec<Oid> {
-        self.sequences_where(&|owner, _| owner == table)
+        self.sequences_where(table, &|_| true)
     }
 
     pub(super) fn sequences_of_column(&self, table: Oid, column: u32) -> Vec<Oid> {
-        self.sequences_where(&|owner, of| (owner, of) == (table, column))
+        self.sequences_where(table, &|of| of == column)
     }
 
-    fn sequences_where(&self, owned: &dyn Fn(Oid, u32) -> bool) -> Vec<Oid> {
-        let found = |r: &RelationDescriptor| matches!(&r.kind, RelationKind::Sequence(s) if s.owned_by.is_some_and(|(t, c)| owned(t, c)));
-        self.catalog().relations.values().filter(|r| found(r)).map(|r| r.id).collect()
+    fn sequences_where(&self, table: Oid, is_column: &dyn Fn(u32) -> bool) -> Vec<Oid> {
+        let found = |r: &RelationDescriptor| matches!(&r.kind, RelationKind::Sequence(s) if s.owned_by.is_some_and(|(t, c)| t == table && is_column(c)));
+        self.relations_using(&[Used::Object(table)]).filter(|r| found(r)).map(|r| r.id).collect()
     }
 
     /// What becomes of the columns that take their values from a sequence that goes.
     pub(super) fn drop_sequence_users(&mut self, sequence: &RelationDescriptor, cascade: bool, gone: &[Oid], root: &str) -> Result<()> {
         let text = sequence_text(&self.qualified(sequence));
         let uses = |c: &ColumnDescriptor| c.owned_sequence == Some(sequence.id) || c.default.as_deref().is_some_and(|d| d.contains(&text));
-        // Another database may have a sequence of the same name.
-        let here = self.catalog().relations.values().filter(|r| r.database == sequence.database && !gone.contains(&r.id));
+        let here = self.relations_using(&[Used::Object(sequence.id), Used::SequenceName]).filter(|r| !gone.contains(&r.id));
         // A table that was attached as a partition keeps its sequences.
         let owns = |r: &RelationDescriptor| crate::rights::check::columns(r).iter().any(|c| c.owned_sequence == Some(sequence.id));
         let tables = here.filter(|r| owns(r) || r.table().is_some_and(|t| t.columns.iter().any(uses)));
@@ -302,7 +302,7 @@ impl DdlRun<'_> {
 
     /// Views and materialized views that read a relation.
     pub(super) fn viewers(&self, id: Oid) -> Vec<Oid> {
-        self.catalog().relations.values().filter(|r| reads(r).contains(&id)).map(|r| r.id).collect()
+        self.relations_using(&[Used::Object(id)]).filter(|r| reads(r).contains(&id)).map(|r| r.id).collect()
     }
 
     /// Views whose query needs a column of a relation.
@@ -312,7 +312,7 @@ impl DdlRun<'_> {
         let Some(column) = catalog.relations.get(&id).and_then(|r| r.table()?.column_named(column)) else { return views };
         let is_partition = |read: &Oid| catalog.relations.get(read).and_then(|r| r.partition.as_ref()).is_some_and(|of| of.table == id);
         let has_columns = |read: &Oid| *read == id || is_partition(read);
-        for relation in catalog.relations.values().filter(|r| r.database == self.database) {
+        for relation in self.relations_using(&with_partitions(catalog, id)) {
             let query = match &relation.kind {
                 RelationKind::View(view) => Some(&view.query),
                 _ => relation.materialized.as_ref().map(|materialized| &materialized.query),

@@ -21,6 +21,7 @@ use crate::catalog::names::columns_used;
 use crate::catalog::partition::each_part;
 use crate::catalog::pinned::identifier;
 use crate::catalog::uses;
+use crate::dependency::Used;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::Statement;
 use crate::grammar::CloneTree;
@@ -58,7 +59,8 @@ impl DdlRun<'_> {
             r.database == self.database
                 && r.table().is_some_and(|t| t.columns.iter().any(|c| c.default.as_deref().is_some_and(|d| d.contains(old))))
         };
-        let users: Vec<RelationDescriptor> = self.catalog().relations.values().filter(|r| uses(r)).map(|r| r.as_ref().clone()).collect();
+        let users: Vec<RelationDescriptor> =
+            self.relations_using(&[Used::SequenceName]).filter(|r| uses(r)).map(|r| r.as_ref().clone()).collect();
         for mut user in users {
             if let RelationKind::Table(table) = &mut user.kind {
                 for default in table.columns.iter_mut().filter_map(|c| c.default.as_mut()) {

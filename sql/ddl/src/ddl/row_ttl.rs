@@ -25,7 +25,7 @@ fn has_parameters(relation: &RelationDescriptor) -> bool {
 }
 
 /// Reads a cron expression.
-pub fn schedule(text: &str) -> Result<Cron> {
+fn schedule(text: &str) -> Result<Cron> {
     text.parse().map_err(|error| invalid(format!("invalid value for parameter \"{SCHEDULE}\": {error}")))
 }
 

@@ -7,6 +7,7 @@ use super::constraint::undefined_column;
 use super::names::display;
 use crate::catalog::descriptor::StatisticsObject;
 use crate::catalog::descriptor::*;
+use crate::dependency::Used;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{IndexTarget, StatisticsAction, StatisticsStatement};
 use crate::rights::check::not_owner;
@@ -34,6 +35,13 @@ impl DdlRun<'_> {
         let affected = self.catalog().relations.values().filter(|table| table.statistics.iter().any(|object| object.schema == schema));
         for mut table in affected.map(|table| table.as_ref().clone()).collect::<Vec<_>>() {
             table.statistics.retain(|object| object.schema != schema);
+            self.changes.put_relation(table);
+        }
+    }
+
+    pub(super) fn drop_statistics_object(&mut self, table: Oid, id: Oid) {
+        if let Some(mut table) = self.catalog().relations.get(&table).map(|table| table.as_ref().clone()) {
+            table.statistics.retain(|object| object.id != id);
             self.changes.put_relation(table);
         }
     }
@@ -67,7 +75,7 @@ impl DdlRun<'_> {
             None => self.search_path.iter().filter_map(|name| self.catalog().schema_named(self.database, name)).collect(),
         };
         let place = |schema: &Oid| {
-            self.catalog().relations.values().find_map(|relation| {
+            self.relations_using(&[Used::Name(&last)]).find_map(|relation| {
                 let at = relation.statistics.iter().position(|object| object.schema == *schema && object.name == last)?;
                 Some((relation.id, at))
             })
@@ -89,7 +97,7 @@ impl DdlRun<'_> {
 
     fn statistics_named(&self, schema: Oid, name: &str) -> bool {
         let has = |object: &StatisticsObject| object.schema == schema && object.name == name;
-        self.catalog().relations.values().any(|relation| relation.statistics.iter().any(has))
+        self.relations_using(&[Used::Name(name)]).any(|relation| relation.statistics.iter().any(has))
     }
 
     async fn create_statistics(

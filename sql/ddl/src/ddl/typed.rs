@@ -6,6 +6,7 @@ use super::DdlRun;
 use super::names::display;
 use crate::catalog::descriptor::*;
 use crate::catalog::types::TypeKind;
+use crate::dependency::Used;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{AlterAction, AttributeAction, ColumnChange, ColumnDefinition, TableElement, TypeAction};
 use crate::grammar::CloneTree;
@@ -70,7 +71,7 @@ impl DdlRun<'_> {
     /// Changes the tables of a type as `action` changes its attributes, if it says CASCADE.
     pub(super) async fn alter_typed_tables(&mut self, ty: DataType, name: &str, action: &TypeAction) -> Result<()> {
         let tables: Vec<Oid> =
-            self.catalog().relations.values().filter(|table| table.of_type == Some(ty.0)).map(|table| table.id).collect();
+            self.relations_using(&[Used::Object(ty.0)]).filter(|table| table.of_type == Some(ty.0)).map(|table| table.id).collect();
         if tables.is_empty() {
             return Ok(());
         }

@@ -345,6 +345,7 @@ fn open_operator(plan: &Plan, analyze: bool, single_rows: bool) -> Box<dyn Opera
         Node::Filter { input, predicate } => Box::new(basic::Filter::new(open(input), predicate)),
         Node::Project { input, exprs } => Box::new(basic::Project::new(open(input), exprs)),
         Node::ProjectSet { input, exprs } => Box::new(sets::ProjectSet::new(open(input), exprs)),
+        Node::Sort { input, .. } if crate::plan::optimize::nearest::page_of(input).is_some() => Box::new(rerank::Rerank::new(whole(input))),
         Node::Sort { input, .. } => Box::new(sort::Sort::new(whole(input))),
         Node::Limit { input, .. } => Box::new(limit::Limit::new(open(input))),
         Node::Distinct { input } => Box::new(distinct::Distinct::new(open(input))),

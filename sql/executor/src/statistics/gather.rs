@@ -191,7 +191,7 @@ fn computed(table: &TableDescriptor, expressions: &dyn TableExpressions, relatio
 }
 
 /// Where the rows of a relation are: a partition's lie behind its number.
-fn spans(relation: &RelationDescriptor, table: &TableDescriptor) -> Result<Vec<Span>> {
+pub(super) fn spans(relation: &RelationDescriptor, table: &TableDescriptor) -> Result<Vec<Span>> {
     let prefix = index_prefix(table.storage_id, table.primary.id);
     if relation.within.is_empty() || Buckets::of(&table.primary).is_some() {
         return Ok(index_spans(table, &table.primary));

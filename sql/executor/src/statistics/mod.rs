@@ -20,6 +20,7 @@ mod objects;
 mod sample;
 mod sketch;
 mod together;
+mod vector_drift;
 
 /// Values that are remembered of a column, if nobody has said how many: `default_statistics_target`.
 pub const DEFAULT_TARGET: usize = 100;

@@ -413,6 +413,10 @@ pub(super) const EXECUTOR: &[Entry] = &[
     executor("pg_current_wal_insert_lsn"),
     executor("pg_create_logical_replication_slot"),
     executor("pg_drop_replication_slot"),
+    executor("meridian_pause_job"),
+    executor("meridian_resume_job"),
+    executor("meridian_cancel_job"),
+    executor("meridian_reload_schedule"),
     executor("pg_replication_slot_advance"),
 ];
 

@@ -156,11 +156,14 @@ pub struct SessionStart {
 /// The bits of a process id that count within a node. Those above are the node's.
 pub const PID_BITS: u32 = 21;
 /// The last so many process ids of each node are those of its background jobs.
-pub const BACKGROUND_PIDS: i32 = ROW_TTL_PIDS + super::logical_replication::SUBSCRIPTIONS_MAX as i32;
-/// The first of them are for row TTL, and the others for subscriptions.
-pub(crate) const ROW_TTL_PIDS: i32 = 4;
+pub const BACKGROUND_PIDS: i32 = meridian_sql_jobs::SLOTS_MAX as i32;
 
 /// The process id of one of a node's background jobs.
 pub(crate) fn background_pid(node: u32, slot: i32) -> i32 {
     (node.wrapping_sub(1) as i32 & 0x3ff) << PID_BITS | ((1 << PID_BITS) - 1 - slot)
+}
+
+/// Whether [`background_pid`] gives this process id.
+pub(crate) fn is_background_pid(pid: i32) -> bool {
+    pid & ((1 << PID_BITS) - 1) >= (1 << PID_BITS) - BACKGROUND_PIDS
 }

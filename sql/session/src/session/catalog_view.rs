@@ -15,7 +15,7 @@ use smallvec::SmallVec;
 
 use super::Session;
 use super::transaction::OpenTransaction;
-use crate::catalog::descriptor::{Oid, RelationKind};
+use crate::catalog::descriptor::{Oid, RelationDescriptor, RelationKind};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::uses;
 use crate::error::{Result, SqlError, SqlState};
@@ -31,6 +31,10 @@ pub struct CatalogView {
     read: SmallVec<[Oid; 16]>,
     /// Those of which a serializable transaction has read every column. A new column changes what it has read.
     read_whole: SmallVec<[Oid; 4]>,
+    /// A statement has searched a vector index. Other transactions stop maintaining that index when it is rebuilt.
+    pub(super) has_searched_vectors: bool,
+    /// The present descriptors of the written tables whose vector indexes were rebuilt after the snapshot.
+    pub(super) rebuilt: Vec<Arc<RelationDescriptor>>,
     /// The present catalog as the transaction would see it, if the shared one has changed since the snapshot.
     present: Option<Arc<CatalogSnapshot>>,
     /// A statement has begun since `present` was looked up.
@@ -66,7 +70,9 @@ impl CatalogView {
             let table = uses::unnoted(|| catalog.relations.get(&relation))?.table()?;
             Some(table.columns.iter().filter(|column| !column.hidden).count())
         };
-        shared.reads_hold_in(newer, relation) && !(self.read_whole.contains(&relation) && width(shared) != width(newer))
+        let is_only_rebuilt = || !self.has_searched_vectors && shared.differs_only_in_centroids(newer, relation);
+        (shared.reads_hold_in(newer, relation) || is_only_rebuilt())
+            && !(self.read_whole.contains(&relation) && width(shared) != width(newer))
     }
 
     fn changed(&self, relation: Oid) -> SqlError {
@@ -82,7 +88,8 @@ impl OpenTransaction {
     }
 
     /// A statement reads these relations, and every column of `whole_rows`.
-    pub(super) fn note_reads(&mut self, relations: &[Oid], whole_rows: &[Oid]) {
+    pub(super) fn note_reads(&mut self, relations: &[Oid], whole_rows: &[Oid], searches_vectors: bool) {
+        self.view.has_searched_vectors |= searches_vectors;
         for table in whole_rows.iter().filter(|_| self.isolation == Isolation::Serializable) {
             if !self.view.read_whole.contains(table) {
                 self.view.read_whole.push(*table);
@@ -153,10 +160,16 @@ impl Session {
         // It is that of the snapshot, which moves: in READ COMMITTED with every statement, else to a row that others had changed before it was locked.
         let frozen = txn.changes.is_some() && controls::off(Control::CatalogRebase);
         let current = txn.catalog.clone().filter(|_| frozen || txn.catalog_at == txn.kv.read_timestamp());
-        let catalog = match current {
+        let mut catalog = match current {
             Some(catalog) => catalog,
             None => self.follow_snapshot().await?,
         };
+        let txn = self.transaction();
+        for rebuilt in &txn.view.rebuilt {
+            if let Some(maintaining) = catalog.maintaining(rebuilt) {
+                catalog = txn.catalog.insert(Arc::new(maintaining)).clone();
+            }
+        }
         if self.transaction().view.present_is_due {
             self.look_at_present().await?;
         }

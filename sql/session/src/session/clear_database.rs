@@ -65,7 +65,9 @@ impl Asking {
 
     /// The other sessions in a database, by process id.
     async fn others_in(&self, name: &str) -> Vec<i32> {
-        let all = self.db.roster.everywhere(self.pid).await;
+        let mut all = self.db.roster.everywhere(self.pid).await;
+        // A TTL job ends by itself when its table is gone.
+        all.retain(|session| !(super::api::is_background_pid(session.pid) && session.application.starts_with("row TTL")));
         all.iter().filter(|session| session.database == name && session.pid != self.pid).map(|session| session.pid).collect()
     }
 

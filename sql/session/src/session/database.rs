@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use meridian_clock::Entropy;
 use meridian_clock::memory::Budget;
+use meridian_sql_jobs::Jobs;
 use meridian_storage::Engine;
 use meridian_txn::api::{Kv, KvError, RetryCause, TxnOptions};
 use parking_lot::Mutex;
@@ -165,6 +166,8 @@ pub struct Database {
     pub(super) system: Arc<SystemCatalog>,
     pub(super) plans: PlanCache,
     pub(super) entropy: Entropy,
+    /// How often [`Database::new_generator`] was called.
+    generators: AtomicU64,
     /// Latencies and server errors.
     pub service_levels: super::telemetry::ServiceLevels,
     /// What was written since tables were analyzed.
@@ -186,8 +189,7 @@ pub struct Database {
     pub role_queues: super::role_limits::RoleQueues,
     /// Below it lie the files that COPY may use.
     pub(super) copy_dir: OnceLock<PathBuf>,
-    /// Objects that failed in the last pass of the upgrade's migrations.
-    pub(super) migration_failures: AtomicUsize,
+    pub(super) jobs: Arc<Jobs>,
     /// When this gateway started, microseconds since 2000-01-01 UTC.
     pub(super) started: i64,
     pub(super) pauses: super::forward::Pauses,
@@ -195,15 +197,22 @@ pub struct Database {
     pub(super) proxy_calls: super::forward::RunningCalls,
     /// How subscriptions reach their publishers.
     pub(super) connector: OnceLock<Arc<dyn super::logical_replication::Connector>>,
+    pub(super) backups: OnceLock<std::sync::Weak<dyn super::Backups>>,
 }
 
 impl Database {
+    /// A random generator with a stream of its own. A process id cannot name the stream, because later sessions reuse it.
+    pub(super) fn new_generator(&self, purpose: &str) -> meridian_clock::Rng {
+        let number = self.generators.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+        self.entropy.fork(&format!("{purpose} {number} of node {}", self.kv.node().0)).rng()
+    }
+
     /// SQL over `kv`. Queries that need more memory than they may take write to `spill_dir`.
     pub fn new(kv: Arc<dyn Kv>, entropy: Entropy, spill_dir: PathBuf) -> Arc<Self> {
         kv.register_programs(Arc::new(SqlPrograms));
         let roster = Arc::new(Roster::new(kv.clone()));
-        let door = Arc::default();
-        let extras = Extras { kv: kv.clone(), roster: roster.clone(), door: Arc::clone(&door) };
+        let (door, jobs) = (Arc::default(), Jobs::new(kv.clone()));
+        let extras = Extras { kv: kv.clone(), roster: roster.clone(), door: Arc::clone(&door), jobs: jobs.clone() };
         Arc::new(Database {
             catalog: CatalogStore::new(kv.clone()),
             started: super::environment::kv_micros(&*kv),
@@ -213,6 +222,7 @@ impl Database {
             plans: PlanCache::default(),
             changes: Changes::default(),
             entropy,
+            generators: AtomicU64::new(0),
             service_levels: Default::default(),
             spill: SpillArea::new(spill_dir, u64::MAX),
             counters: SqlCounters::default(),
@@ -223,11 +233,12 @@ impl Database {
             admission: Default::default(),
             role_queues: Default::default(),
             copy_dir: OnceLock::new(),
-            migration_failures: AtomicUsize::new(0),
+            jobs,
             pauses: Default::default(),
             forwarded_calls: AtomicU64::new(0),
             proxy_calls: Default::default(),
             connector: OnceLock::new(),
+            backups: OnceLock::new(),
         })
     }
 
@@ -269,6 +280,12 @@ impl Database {
     /// The store below.
     pub fn kv(&self) -> &Arc<dyn Kv> {
         &self.kv
+    }
+
+    /// The job runner, for the server. It is not part of the stable API.
+    #[doc(hidden)]
+    pub fn jobs(&self) -> &Arc<Jobs> {
+        &self.jobs
     }
 
     /// Writes the first catalog if there is none. Any node may do so, any number of times.

@@ -3,13 +3,13 @@
 //! Each step changes a copy of the transaction's catalog, and then locks what it has changed and looked up (`ddl_locks`). If the catalog has changed by the
 //! time that it has the locks, the step runs again.
 //!
-//! CREATE INDEX outside a block runs online, in three steps of their own transactions. First the index appears as write-only, under a short lock, so that
-//! every later writer maintains it; then the entries of the existing rows are written beside the writers (`exec::backfill`); then readers may use it. A
-//! failure on the way removes the index. `ddl_command_end` triggers fire in the last of these transactions. After a `ddl_command_start` trigger, whose work
-//! must commit with the index, only CONCURRENTLY builds online.
+//! CREATE INDEX outside a block runs online (`online_index`), as a job (`index_job`).
 
 mod contended_rows;
+mod extension_script;
+pub(super) mod index_job;
 mod new_tables;
+mod online_index;
 mod row_placement;
 mod sequences;
 mod vector_index;
@@ -20,8 +20,8 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 pub(super) use meridian_sql_ddl::Change;
 use meridian_sql_ddl::{Altered, CodebookChange};
-use meridian_storage::{Key, Span, Version};
-use meridian_txn::api::{LockMode, ObjectLocks, Queueing, SessionId};
+use meridian_storage::{Key, Span};
+use meridian_txn::api::{LockMode, Queueing};
 
 use super::Session;
 use super::analyze::SessionAnalyzer;
@@ -35,16 +35,15 @@ use super::retry::{RetryPoint, forced_conflict, is_conflict};
 use super::run::Commit;
 use super::transaction::BeginOptions;
 use super::upkeep::pin;
-use crate::catalog::descriptor::{IndexState, Oid, RelationDescriptor};
-use crate::catalog::object_locks;
+use crate::catalog::descriptor::{Oid, RelationDescriptor};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::store::CatalogChanges;
 use crate::catalog::trigger::TriggerTiming;
 use crate::catalog::uses::{self, Recorder, Uses};
 use crate::ddl::{DdlRun, Job, JobError, NamedObjects, VALUES, command_tag, duplicates, pass};
 use crate::error::{Result, SqlError, SqlState};
-use crate::exec::backfill::{Chunk, backfill_chunk, fill, fill_inside, table_span};
-use crate::front::statement::{CreateIndex, ReplicationStatement};
+use crate::exec::backfill::{Chunk, backfill_chunk, fill_inside, table_span};
+use crate::front::statement::ReplicationStatement;
 use crate::front::{AlterAction, ColumnChange, Ddl, NameAction};
 use crate::rights::Rights;
 use crate::rights::check::refused;
@@ -185,7 +184,7 @@ impl Session {
             self.transaction().ddl.named = named;
         }
         let (mut tag, mut rows) = (String::new(), 0);
-        let steps = in_steps(ddl);
+        let steps = extension_script::steps(ddl, &*self.catalog().await?, self.database)?.or_else(|| in_steps(ddl));
         let steps: Vec<&Ddl> = steps.iter().flatten().chain(steps.is_none().then_some(ddl)).collect();
         for (n, step) in steps.iter().enumerate() {
             let mut changed = self.change_catalog_with_notices(Change::Statement(step), notices).await?;
@@ -195,7 +194,9 @@ impl Session {
             if let Some(dropped) = dropped_database(step, &changed.before) {
                 Box::pin(remove_slots_of(dropped, self.transaction().kv.as_mut())).await?;
             }
-            tag = changed.tag;
+            if n == 0 {
+                tag = changed.tag;
+            }
             notices.extend(changed.notices);
             if whole && builds_online(ddl, &changed.jobs, watched.as_ref()) {
                 if let Some(command) = &mut watched {
@@ -247,59 +248,6 @@ impl Session {
         self.announce_in_place(command, step, &changed.before, &changed.jobs).await
     }
 
-    /// Commits the new indexes as write-only, and fills them beside the writers.
-    async fn build_online(&mut self, jobs: Vec<Job>, watched: Option<Arc<WatchedCommand>>) -> Result<()> {
-        let mut build_locks = self.lock_for_build(&jobs).await?;
-        // Every writer must maintain the index before the first row is indexed.
-        self.commit_kv().await?;
-        self.finish_transaction(true);
-        for job in jobs {
-            if let Job::Backfill { table, index } = job {
-                self.fill_online(table, index, &mut build_locks, watched.clone()).await?;
-            }
-        }
-        Ok(())
-    }
-
-    /// `IF NOT EXISTS` must not accept an unfinished index. Waits for its build, and removes it if the builder's node has died.
-    async fn settle_unfinished_index(&mut self, create: &CreateIndex, whole: bool) -> Result<()> {
-        let Some((table, _)) = self.unfinished_index(create).await? else { return Ok(()) };
-        let queueing = if whole { Queueing::Online } else { Queueing::Fair };
-        self.transaction().ddl = DdlLocking { queueing, ..DdlLocking::default() };
-        // A builder holds ROW SHARE.
-        self.lock_objects(&[object_locks::on_relation(table, LockMode::Exclusive)], self.lock_wait(), queueing).await?;
-        if let Some((table, index)) = self.unfinished_index(create).await? {
-            self.change_catalog(Change::RemoveUnfilled { table, index }).await?;
-        }
-        if whole {
-            self.commit_kv().await?;
-            self.finish_transaction(true);
-        }
-        Ok(())
-    }
-
-    /// The table and the index that `IF NOT EXISTS` would find, if that index is not yet readable.
-    async fn unfinished_index(&mut self, create: &CreateIndex) -> Result<Option<(Oid, u32)>> {
-        let Some(name) = create.name.as_ref().filter(|_| create.if_not_exists && self.transaction().leased) else { return Ok(None) };
-        // The statement itself reports a table that is missing.
-        let Ok(relation) = self.relation(&create.table).await else { return Ok(None) };
-        let mut indexes = relation.table().into_iter().flat_map(|table| table.all_indexes());
-        let Some(index) = indexes.find(|index| index.name == *name && index.state == IndexState::WriteOnly && !index.damaged) else {
-            return Ok(None);
-        };
-        Rights::new(&*self.catalog_of_rights().await?, self.database, self.env.role).own(&relation)?;
-        Ok(Some((relation.id, index.id)))
-    }
-
-    /// Keeps the tables of an online index build from being dropped, truncated or altered until the value is dropped.
-    async fn lock_for_build(&mut self, jobs: &[Job]) -> Result<ObjectLocks> {
-        let tables = jobs.iter().filter_map(|job| if let Job::Backfill { table, .. } = job { Some(*table) } else { None });
-        let wanted: Vec<_> = tables.map(|table| object_locks::on_relation(table, LockMode::RowShare)).collect();
-        let mut locks = self.db.kv.object_locks(SessionId(self.pid));
-        self.cancel.run(locks.acquire(&wanted, self.lock_wait(), Queueing::Fair)).await??;
-        Ok(locks)
-    }
-
     /// Changes the catalog under its locks, and writes what was changed into the open transaction.
     pub(super) async fn change_catalog(&mut self, change: Change<'_>) -> Result<Changed> {
         self.change_catalog_with_notices(change, &mut Vec::new()).await
@@ -337,6 +285,7 @@ impl Session {
             break (changed, changes, uses);
         };
         let (db, with_dropped_values) = (self.db.clone(), super::dropped_values::tables(&changed.before, &changes));
+        db.check_archive_stores(&changes.new_confinements()).await?;
         self.note_altered(&changed, &changes);
         let txn = self.transaction();
         new_tables::new_spans(&changed.before, &changes).into_iter().for_each(|span| txn.kv.declare_private(span));
@@ -534,29 +483,6 @@ impl Session {
         filled.await
     }
 
-    /// Indexes all rows beside those who change them; answers those that have to be indexed once more.
-    async fn fill_beside(&mut self, table: Oid, index: u32) -> Result<Vec<Key>> {
-        // One snapshot of the present, whatever the session prefers: writers that come after it maintain the index.
-        let options = BeginOptions { level: Some("serializable"), read_only: Some(false), ..BeginOptions::default() };
-        let txn = self.new_transaction(false, &options);
-        self.txn = Some(txn);
-        self.transaction().kv.only_reads();
-        let catalog = self.catalog().await?;
-        let relation = catalog.relations.get(&table).cloned().ok_or_else(|| SqlError::internal("the table vanished"))?;
-        let memory = self.memory_budget();
-        let spill = self.spill_area();
-        let mut lender = self.lender().await?;
-        let mut cx = lender.context(Arc::from([]), Commit::Later, memory, spill)?;
-        let checks = cx.expressions.row_checks(&relation)?;
-        let filled: BoxFuture<'_, Result<Vec<Key>>> = Box::pin(fill(&relation, index, &checks, &mut cx));
-        let anew = filled.await?;
-        drop(cx);
-        drop(lender);
-        self.transaction().kv.rollback().await;
-        self.finish_transaction(true);
-        Ok(anew)
-    }
-
     /// Begins the statement that indexes some rows of a table, and returns that table.
     async fn begin_chunk(&mut self, table: Oid) -> Result<Arc<RelationDescriptor>> {
         let catalog = self.catalog().await?;
@@ -577,58 +503,6 @@ impl Session {
         let checks = cx.expressions.row_checks(&relation)?;
         let rest: BoxFuture<'_, Result<Option<Span>>> = Box::pin(backfill_chunk(&relation, index, &checks, chunk, &mut cx));
         rest.await
-    }
-
-    /// The second and third step of an online CREATE INDEX.
-    async fn fill_online(
-        &mut self,
-        table: Oid,
-        index: u32,
-        build_locks: &mut ObjectLocks,
-        watched: Option<Arc<WatchedCommand>>,
-    ) -> Result<()> {
-        let _progress = self.show_index_build(table, index);
-        let (index, outcome) = match self.train_online(table, index).boxed().await {
-            Ok(index) => (index, self.fill_in_chunks(table, index, watched).await),
-            Err(error) => (index, Err(error)),
-        };
-        if outcome.is_err() {
-            self.remove_after_failure(table, index, build_locks).await?;
-        }
-        outcome
-    }
-
-    async fn remove_after_failure(&mut self, table: Oid, index: u32, build_locks: &mut ObjectLocks) -> Result<()> {
-        self.abandon().await;
-        // The removal may have to wait for a transaction that waits for these locks.
-        build_locks.release_to(0);
-        // Whatever stopped the statement does not stop this: half an index would stay, and be maintained for ever.
-        self.cancel.clean_up();
-        self.in_own_transaction(&Step::Remove { table, index }).await.map(|_| ())
-    }
-
-    /// Writes the entries of the existing rows, beside the writers.
-    async fn fill_entries(&mut self, table: Oid, index: u32) -> Result<()> {
-        if self.db.kv.version().allows(Version::NEGOTIATED) {
-            let rows = self.fill_beside(table, index).await?;
-            Box::pin(self.index_contended_rows(table, index, &rows)).await?;
-        } else {
-            let mut rest = self.in_own_transaction(&Step::Begin { table }).await?;
-            while let Some(span) = rest {
-                let chunk = Chunk::Stretch(span);
-                rest = self.in_own_transaction(&Step::Chunk { table, index, chunk }).await?;
-            }
-        }
-        Ok(())
-    }
-
-    async fn fill_in_chunks(&mut self, table: Oid, index: u32, watched: Option<Arc<WatchedCommand>>) -> Result<()> {
-        self.fill_entries(table, index).await?;
-        if self.db.catalog.latest().relations.get(&table).is_some_and(|relation| relation.by_row().is_some()) {
-            // Writers that come now look for their key in the index, which has all keys by now.
-            self.in_own_transaction(&Step::Compare { table, index }).await?;
-        }
-        self.in_own_transaction(&Step::Publish { table, index, watched }).await.map(|_| ())
     }
 
     /// Fails if a query gives a row.

@@ -105,7 +105,7 @@ impl Environment {
             plan_environment: Arc::from(""),
             settings,
             sequences: Sequences::default(),
-            rng: db.entropy.fork(&format!("session {pid}")).rng(),
+            rng: db.new_generator("session"),
             functions: SessionFunctions::new(db, cancel, pid, role, database),
             role,
             statement_micros: 0,

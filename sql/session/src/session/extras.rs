@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 use futures::future::try_join_all;
+use meridian_sql_jobs::Jobs;
 use meridian_storage::{Key, Version};
 use meridian_txn::api::{Columns, CountState, Get, Got, Kv, LockInfo, LockStrength, SessionId, Standing, TxnOptions};
 
@@ -17,13 +18,16 @@ use crate::catalog::keys::sequence_key;
 use crate::catalog::locality::regional_sequence::Counters;
 use crate::catalog::object_locks::{Lockable, mode_name};
 use crate::catalog::replication::state::{SlotStatus, SubscriptionStatus};
+use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::{objects, table_locks};
 use crate::error::{Result, SqlError};
+use crate::rights::Rights;
 use crate::system_catalog::extras::{
     Activity, Cursor, Lock, PreparedStatement, SequenceInfo, SettingInfo, SettingState, SystemExtras, Tls,
 };
 use crate::system_catalog::login_rules::LoginRuleSource;
 use crate::system_catalog::report::{Report, Topic};
+use crate::types::Datum;
 
 /// The gateway's side of the system catalog.
 pub struct Extras {
@@ -33,6 +37,8 @@ pub struct Extras {
     pub roster: Arc<Roster>,
     /// The node's login rules.
     pub door: Arc<OnceLock<Arc<dyn LoginRuleSource>>>,
+    /// The jobs.
+    pub jobs: Arc<Jobs>,
 }
 
 #[async_trait]
@@ -50,7 +56,11 @@ impl SystemExtras for Extras {
     }
 
     async fn subscription_status(&self, subscription: Oid) -> Result<SubscriptionStatus> {
-        super::logical_replication::subscription_status(&*self.kv, subscription).await
+        super::logical_replication::subscription_status(&*self.kv, &self.jobs, subscription).await
+    }
+
+    async fn jobs(&self, catalog: &CatalogSnapshot, rights: &Rights<'_>) -> Result<Vec<Vec<Datum>>> {
+        super::job_control::rows(&self.jobs, catalog, rights).await
     }
 
     async fn encryption(&self) -> Vec<(i32, Option<Tls>)> {

@@ -60,6 +60,8 @@ pub struct SessionFunctions {
     pub(super) proxy: Option<Arc<ProxyCall>>,
     /// What `pg_blocking_pids` has found out in this batch.
     blockers: Blockers,
+    /// The transaction has changed `cron.job`.
+    pub(super) changes_schedules: bool,
     uuids: UuidV7Sequence,
     uuid_rng: meridian_clock::Rng,
 }
@@ -87,8 +89,9 @@ impl SessionFunctions {
             lent: None,
             system_user: None,
             proxy: None,
+            changes_schedules: false,
             uuids: UuidV7Sequence::default(),
-            uuid_rng: db.entropy.fork(&format!("uuids of session {pid}")).rng(),
+            uuid_rng: db.new_generator("uuids"),
         }
     }
 
@@ -108,6 +111,8 @@ impl SessionFunctions {
             changes: _, blockers: _, pending: _, warnings: _, lent: _, newer_catalog: _,
             // A retry counts in the statistics, and gets new UUIDs.
             statistics: _, uuids: _, uuid_rng: _,
+            // A needless reload does no harm.
+            changes_schedules: _,
             // No statement changes these.
             db: _, cancel: _, pid: _, database: _, system_user: _, proxy: _,
         } = self;
@@ -300,6 +305,13 @@ impl ExecutorFunctions for SessionFunctions {
             }
             (name, args) if name.contains("_replication_slot") => {
                 Box::pin(super::logical_replication::call_function(&self.db, (self.role, self.database, self.pid), name, args)).await
+            }
+            (name, [Datum::Int8(id)]) if let Some(command) = super::job_control::command_of(name) => {
+                Box::pin(super::job_control::apply(&self.db, (self.role, self.database), command, *id)).await
+            }
+            ("meridian_reload_schedule", [schedule]) => {
+                self.changes_schedules = self.db.jobs.are_shared();
+                schedule.as_str().map(meridian_sql_jobs::Schedule::of_pg_cron).transpose().map(|_| Datum::Void)
             }
             ("current_query", []) => {
                 Ok(self.db.sessions.lock().get(&self.pid).map_or(Datum::Null, |entry| Datum::Text(entry.query.clone())))

@@ -140,10 +140,27 @@ impl Session {
             let moves = changed || unused || txn.isolation == Isolation::Serializable;
             let advanced = moves && self.advance().await?;
             if changed && !advanced {
-                return Err(snapshot_too_old());
+                self.maintain_rebuilt_indexes(locks).ok_or_else(snapshot_too_old)?;
+                return Ok(self.catalog().await?.version != catalog.version);
             }
         }
         Ok(Some(self.catalog().await?.stored.version) != before)
+    }
+
+    /// Lets a REPEATABLE READ writer keep its snapshot if only vector indexes have changed. `None`: more has.
+    fn maintain_rebuilt_indexes(&mut self, locks: &[ObjectLock]) -> Option<()> {
+        let txn = self.txn.as_mut().filter(|txn| txn.isolation == Isolation::RepeatableRead)?;
+        let (shared, present) = (txn.view.shared()?.clone(), txn.view.present()?.clone());
+        for lock in locks.iter().filter(|lock| has_changed(&shared, &present, lock)) {
+            let Lockable::Object(_, table) = Lockable::of(&lock.object)? else { return None };
+            let has_other_change = shared.differs_in_types(&present, table) || shared.differs_in_regions(&present, table);
+            if lock.mode.is_strong() || has_other_change || !shared.differs_only_in_centroids(&present, table) {
+                return None;
+            }
+            txn.view.rebuilt.retain(|other| other.id != table);
+            txn.view.rebuilt.push(present.relations.get(&table)?.clone());
+        }
+        Some(())
     }
 }
 

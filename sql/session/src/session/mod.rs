@@ -40,7 +40,7 @@
 //!   advisory       advisory locks
 //!   notifications  LISTEN, UNLISTEN and NOTIFY
 //!   logical_replication   change streams and subscriptions
-//!   upkeep         what every node does for the catalog and its tables while nobody asks it to
+//!   upkeep         a node's background tasks, and the handlers of jobs; job_control: the view and the functions for jobs
 //!   plan_cache     plans by text
 //!   auto_parameterize generic_plan   one plan for texts that differ only in their literals
 //!   custom_plan    plans for particular values of parameters
@@ -89,6 +89,7 @@ mod generic_plan;
 mod granted;
 mod hot_ranges;
 mod hot_statements;
+mod job_control;
 mod lending;
 mod lock_table;
 mod locking;
@@ -143,6 +144,7 @@ use api::{ResultSink, SessionStart, TransactionStatus};
 use environment::Environment;
 pub use extended::RESULT_TYPE_CHANGED;
 use extended::{Portal, Statement};
+pub use forward::Backups;
 use settings::Settings;
 use transaction::OpenTransaction;
 
@@ -240,21 +242,6 @@ impl Session {
         let (role, database) = admission::admitted(&snapshot, &start)?;
         db.check_limits(role, database).await?;
         Session::open_admitted(db, &snapshot, (role, database), &start, pid)
-    }
-
-    /// A session that works for a role in a database, whether the role may log in there or not.
-    fn open_background(
-        db: Arc<Database>,
-        catalog: &CatalogSnapshot,
-        (role, database): (Oid, Oid),
-        settings: &[(&str, &str)],
-        pid: i32,
-    ) -> Result<Self> {
-        let found = catalog.role(role).zip(catalog.databases.get(&database));
-        let (role, database) = found.ok_or_else(|| SqlError::internal("a job's role or database vanished"))?;
-        let parameters = settings.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-        let start = SessionStart { user: role.name.clone(), database: database.name.clone(), parameters, ..SessionStart::default() };
-        Session::open_admitted(db, catalog, (role, database), &start, pid)
     }
 
     fn open_admitted(

@@ -77,6 +77,8 @@ pub struct Planned {
     pub(super) in_use: Arc<[Oid]>,
     /// The tables of which it reads every column.
     pub whole_rows: Arc<[Oid]>,
+    /// Whether it reads a vector index.
+    pub searches_vectors: bool,
     /// Plans for particular values of the parameters.
     pub custom_plans: CustomPlans,
     /// The row of its `WHERE CURRENT OF`, if other transactions may have deleted that.
@@ -103,6 +105,10 @@ impl Planned {
     ) -> Self {
         Planned {
             in_use: relations_in_use(&prepared),
+            searches_vectors: crate::plan::walk::any_node(
+                &prepared.plan,
+                &mut |part| matches!(&part.node, crate::plan::node::Node::Scan(scan) if scan.vector_index().is_some()),
+            ),
             whole_rows: prepared.asked.whole_rows(catalog).collect(),
             prepared,
             light,

@@ -84,6 +84,7 @@ pub struct Running {
     in_use: Arc<[Oid]>,
     /// Those of which it reads every column.
     whole_rows: Arc<[Oid]>,
+    searches_vectors: bool,
     /// What it saw last: other statements may come between two portions.
     pub(super) view: Option<View>,
     /// Keeps its first view readable, and with that all later ones.
@@ -344,7 +345,7 @@ impl Session {
         if self.transaction().leased && !planned.fits(&*self.catalog().await?) {
             return Ok(false);
         }
-        self.transaction().note_reads(&planned.relations, &planned.whole_rows);
+        self.transaction().note_reads(&planned.relations, &planned.whole_rows, planned.searches_vectors);
         Ok(true)
     }
 
@@ -450,6 +451,7 @@ impl Session {
             relations: planned.relations.clone(),
             in_use: planned.in_use.clone(),
             whole_rows: planned.whole_rows.clone(),
+            searches_vectors: planned.searches_vectors,
             view: None,
             hold: None,
             snapshot: self.snapshot_of_plan(planned),
@@ -504,7 +506,7 @@ impl Session {
             if self.lock_for_statement(&locks).await? {
                 return Err(super::catalog_view::snapshot_too_old());
             }
-            self.transaction().note_reads(&running.relations, &running.whole_rows);
+            self.transaction().note_reads(&running.relations, &running.whole_rows, running.searches_vectors);
         }
         if running.writes
             && commit == Commit::WithStatement

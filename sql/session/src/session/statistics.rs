@@ -2,12 +2,15 @@
 
 use std::sync::Arc;
 
+use meridian_sql_jobs::{JobId, JobKind};
 use sqlparser::ast;
 
 use super::Session;
 use super::api::ResultSink;
+use super::ddl::index_job::find_index;
 use super::environment::Names;
-use crate::catalog::descriptor::{RelationDescriptor, TableDescriptor};
+use super::upkeep::vector_indexes;
+use crate::catalog::descriptor::{Oid, RelationDescriptor, TableDescriptor};
 use crate::catalog::locality::is_confined;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::store::TableStatistics;
@@ -18,6 +21,8 @@ use crate::front::AnalyzedTable;
 use crate::rights::{Privileges, Rights};
 use crate::statistics::gather::Gatherer;
 use crate::types::release::Release;
+
+type Notices = Vec<(&'static str, SqlError)>;
 
 /// Columns that are named must be there, once. All of them are looked at anyway.
 fn check_columns(relation: &RelationDescriptor, names: &[String]) -> Result<()> {
@@ -43,7 +48,7 @@ fn is_system_relation(name: &ast::ObjectName) -> bool {
 }
 
 impl Session {
-    /// VACUUM: versions are collected by every node on its own; statistics are what is left to do.
+    /// VACUUM: versions are collected by every node on its own; statistics and vector indexes are what is left to do.
     pub(super) async fn vacuum(&mut self, analyze: bool, tables: &[AnalyzedTable], alone: bool, sink: &mut dyn ResultSink) -> Result<()> {
         if !alone || self.txn.as_ref().is_some_and(|t| t.explicit) {
             return Err(SqlError::new(SqlState::ACTIVE_SQL_TRANSACTION, "VACUUM cannot run inside a transaction block"));
@@ -55,9 +60,8 @@ impl Session {
         if analyze {
             self.gather_statistics(tables, "vacuum", sink).await?;
         } else {
-            for table in tables {
-                self.stored_relation(&table.name).await?;
-            }
+            let (maintained, _) = self.maintained_tables(tables, "vacuum").await?;
+            self.rebuild_vector_indexes(&maintained).await?;
         }
         sink.complete("VACUUM").await
     }
@@ -98,7 +102,8 @@ impl Session {
         }
     }
 
-    async fn gather_statistics(&mut self, tables: &[AnalyzedTable], word: &str, sink: &mut dyn ResultSink) -> Result<()> {
+    /// The named tables, or all, that the role may maintain, and a warning for each of the others.
+    async fn maintained_tables(&mut self, tables: &[AnalyzedTable], word: &str) -> Result<(Vec<Arc<RelationDescriptor>>, Notices)> {
         let catalog = self.catalog().await?;
         let mut wanted: Vec<Arc<RelationDescriptor>> = if tables.is_empty() {
             catalog.relations.values().filter(|r| r.database == self.database && r.table().is_some()).cloned().collect()
@@ -126,6 +131,11 @@ impl Session {
             }
             may
         });
+        Ok((wanted, skipped))
+    }
+
+    async fn gather_statistics(&mut self, tables: &[AnalyzedTable], word: &str, sink: &mut dyn ResultSink) -> Result<()> {
+        let (catalog, (wanted, skipped)) = (self.catalog().await?, self.maintained_tables(tables, word).await?);
         self.send_notices(skipped, sink).await?;
         let mut found = vec![];
         for relation in &wanted {
@@ -135,6 +145,37 @@ impl Session {
         }
         self.db.catalog.set_statistics(&found).await?;
         wanted.iter().for_each(|relation| self.db.changes.reset(relation.id));
+        self.rebuild_vector_indexes(&wanted).await
+    }
+
+    /// Submits the rebuilds that are due, and waits for them unless they could be waiting for this transaction's locks.
+    async fn rebuild_vector_indexes(&mut self, tables: &[Arc<RelationDescriptor>]) -> Result<()> {
+        let (db, mut indexes) = (self.db.clone(), Vec::new());
+        for relation in tables.iter().filter(|_| db.jobs.handles(JobKind::VectorRebuild)) {
+            let all = relation.table().into_iter().flat_map(|table| &table.indexes);
+            indexes.extend(all.filter(|index| index.metric().is_some()).map(|index| (relation.id, index.oid)));
+        }
+        for (table, index) in indexes {
+            // An earlier rebuild may have trained on fewer rows.
+            self.await_rebuild(index).await?;
+            self.newest_shared().await?;
+            let (own, catalog) = (self.catalog().await?, db.catalog.latest());
+            let Some((relation, index)) = catalog.relations.get(&table).zip(find_index(&catalog, table, |own| own.oid == index)) else {
+                continue;
+            };
+            if catalog.outgrown_codebook(relation, index).is_some() || self.gatherer(&own, table)?.has_drifted(relation, index).await? {
+                vector_indexes::submit(&db, &catalog, relation, index).await?;
+                self.await_rebuild(index.oid).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn await_rebuild(&mut self, index: Oid) -> Result<()> {
+        if self.transaction().locks.count() == 0 {
+            let id = JobId::new(JobKind::VectorRebuild, index.into());
+            self.cancel.run(self.db.jobs.wait(id, |job| job.is_paused || job.is_failing())).await??;
+        }
         Ok(())
     }
 
@@ -144,14 +185,20 @@ impl Session {
         relation: &RelationDescriptor,
         table: &TableDescriptor,
     ) -> Result<TableStatistics> {
+        let progress = self.show_progress(LongCommand::Analyze, relation.id);
+        let found = self.gatherer(catalog, relation.id)?.table_with_progress(relation, table, progress.monitor()).await?;
+        progress.monitor().count(relation.id, TableAccess::Analyze, AccessCounts::ONCE);
+        Ok(found)
+    }
+
+    fn gatherer(&mut self, catalog: &Arc<CatalogSnapshot>, table: Oid) -> Result<Gatherer<'_>> {
         let Names { lookup, expressions, .. } = self.names(catalog);
         let at = self.env.now_micros(&self.db);
-        let progress = self.show_progress(LongCommand::Analyze, relation.id);
         let (session, target) = (self.env.view.clone(), self.env.settings.statistics_target());
         let (kv, cancel) = (self.db.kv.clone(), self.cancel.clone());
         self.transaction().kv.begin_statement();
         let Some(txn) = &mut self.txn else { return Err(SqlError::internal("no transaction")) };
-        let mut gatherer = Gatherer {
+        Ok(Gatherer {
             txn: txn.kv.as_mut(),
             kv,
             cancel,
@@ -162,10 +209,7 @@ impl Session {
             target,
             at,
             by_itself: false,
-            confined: is_confined(catalog, relation.id),
-        };
-        let found = gatherer.table_with_progress(relation, table, progress.monitor()).await?;
-        progress.monitor().count(relation.id, TableAccess::Analyze, AccessCounts::ONCE);
-        Ok(found)
+            confined: is_confined(catalog, table),
+        })
     }
 }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use meridian_clock::Timestamp;
 use meridian_clock::controls::{self, Control};
+use meridian_sql_catalog::fence;
 use meridian_txn::api::{Isolation, Known, KvError, KvTxn, LockWait, ObjectLocks, RetryCause, Savepoint, SessionId, TxnOptions};
 
 use super::Session;
@@ -500,6 +501,10 @@ impl Session {
                     }
                     None => None,
                 };
+                if self.env.functions.changes_schedules && txn.kv.has_writes() {
+                    meridian_sql_jobs::definitions_changed(txn.kv.as_mut())?;
+                }
+                fence::apply(txn.kv.as_mut());
                 let needs_strong_locks = txn.locked_marked_table || txn.changes.as_ref().is_some_and(CatalogChanges::is_shared);
                 let notifications = &mut self.env.functions.notifications;
                 let mut publication = None;
@@ -551,6 +556,7 @@ impl Session {
         self.env.functions.statistics.monitor().forget_written(&Default::default());
         self.leave_former_database();
         self.env.functions.notifications.end_transaction();
+        self.env.functions.changes_schedules = false;
         let begin = self.settings_at_begin.take();
         if !committed {
             if let Some(settings) = begin {

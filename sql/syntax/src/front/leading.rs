@@ -8,7 +8,7 @@ use super::lex;
 use super::settings::{modes, set, setting_name, show};
 use super::statement::*;
 use super::tokens::Reader;
-use super::{copy, schema};
+use super::{copy, jobs, schema};
 use crate::error::{Result, SqlError, SqlState};
 
 /// Parses the tokens of one statement; all of them must be used.
@@ -40,6 +40,7 @@ fn dispatch(r: &mut Reader<'_>) -> Result<Statement> {
         "values" | "table" | "insert" | "delete" | "merge" => query(r),
         "begin" | "start" | "commit" | "end" | "rollback" | "abort" | "savepoint" | "release" => transaction(r).map(Statement::Transaction),
         "set" => set(r),
+        "show" | "pause" | "resume" | "cancel" if jobs::is_next(r) => jobs::statement(r),
         "show" => show(r),
         "reset" => {
             r.at += 1;

@@ -7,6 +7,7 @@
 //!   leading        transaction control, settings, cursors, prepared statements, EXPLAIN, …: dispatch on the leading words
 //!   settings       SET, SHOW, transaction modes
 //!   copy           COPY
+//!   jobs           SHOW JOBS, PAUSE JOB, RESUME JOB, CANCEL JOB
 //!   schema         schema changes
 //!   variables      what a procedural block declares, for the statements in it
 //! ```
@@ -16,6 +17,7 @@
 //! [`MAX_DEPTH`] is `54001`; unquoted identifiers are folded to lower case and all are cut to 63 bytes, with a notice.
 
 mod copy;
+mod jobs;
 mod leading;
 pub mod lex;
 mod schema;

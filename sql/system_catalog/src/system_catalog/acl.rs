@@ -6,7 +6,6 @@ use super::cells::array;
 use super::view::{Class, View};
 use super::{Cx, fixed};
 use crate::catalog::descriptor::*;
-use crate::catalog::system_18;
 use crate::rights::check::{columns, kind_of};
 use crate::rights::{AclItem, Grants, ObjectKind, Privileges, Rights};
 use crate::types::{DataType, Datum};
@@ -71,14 +70,11 @@ impl Cx<'_> {
         } else {
             !Privileges::NONE
         };
-        let system = system_18::visible_relations().into_iter().filter(|_| enough.has(Privileges::SELECT)).map(|r| r.oid);
+        let system = self.system_relations().filter(|_| enough.has(Privileges::SELECT)).map(|r| r.oid);
         let rights = self.rights();
-        let own = self.view.relations().filter(|r| sees(&rights, r, enough)).map(|r| r.id);
+        let own = self.relations().filter(|r| sees(&rights, r, enough)).map(|r| r.id);
         let seen: BTreeSet<Oid> = system.chain(own).collect();
-        self.only = Some(match self.only.take() {
-            Some(only) => only.intersection(&seen).copied().collect(),
-            None => seen,
-        });
+        self.only = Some(seen);
         self
     }
 }

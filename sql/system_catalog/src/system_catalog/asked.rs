@@ -5,14 +5,13 @@
 
 use std::collections::BTreeSet;
 
+use meridian_sql_catalog::dependency::{self, Used};
+
 use super::attributes::default_table;
-use super::dependencies::relations_in_default;
-use super::fixed;
-use super::view::{Class, View, shown_columns};
-use crate::catalog::descriptor::{Oid, RelationDescriptor, RelationKind};
-use crate::catalog::pinned;
+use super::view::{Class, View};
+use super::{fixed, toast};
+use crate::catalog::descriptor::Oid;
 use crate::catalog::system::SEQUENCE_STATES;
-use crate::catalog::types::references;
 use crate::system_tables::Asked;
 use crate::types::own::OwnKind;
 use crate::types::{DataType, Datum};
@@ -95,43 +94,51 @@ fn about(table: &str, column: &str) -> Option<About> {
 /// The relations that a table's rows are wanted of; `None`: all.
 pub fn relations(view: &View, table: &str, asked: &[Asked]) -> Option<BTreeSet<Oid>> {
     let columns = if table == SEQUENCE_STATES.name { SEQUENCE_STATES.columns } else { fixed::relation_named(table)?.columns };
-    let mut found: Option<BTreeSet<Oid>> = None;
-    for asked in asked {
-        let Some(about) = columns.get(asked.column).and_then(|(column, _)| about(table, column)) else { continue };
-        let Some(these) = named(view, about, &asked.values) else { continue };
-        found = Some(match found {
-            None => these,
-            Some(before) => before.intersection(&these).copied().collect(),
-        });
+    let (of_schemas, others): (Vec<_>, Vec<_>) = asked
+        .iter()
+        .filter_map(|asked| Some((about(table, columns.get(asked.column)?.0)?, &*asked.values)))
+        .partition(|(about, _)| matches!(about, About::Schema | About::Namespace));
+    let schemas = intersection(of_schemas.into_iter().filter_map(|(about, values)| schemas(view, about, values)));
+    // The row of a TOAST table is in another schema than its table.
+    let searched = schemas.as_ref().filter(|schemas| !schemas.contains(&toast::SCHEMA.0));
+    let Some(mut found) = intersection(others.into_iter().filter_map(|(about, values)| named(view, about, values, searched))) else {
+        return schemas.map(|schemas| view.relations_in(&schemas));
+    };
+    if let Some(schemas) = searched {
+        found.retain(|oid| view.catalog.relations.get(oid).is_none_or(|relation| schemas.contains(&relation.schema)));
     }
-    found
+    Some(found)
 }
 
-/// The relations that rows with one of these values are about; `None` if that is not known.
-fn named(view: &View, about: About, values: &[Datum]) -> Option<BTreeSet<Oid>> {
+fn intersection(sets: impl Iterator<Item = BTreeSet<Oid>>) -> Option<BTreeSet<Oid>> {
+    sets.reduce(|first, second| &first & &second)
+}
+
+/// The schemas that have one of these names or OIDs; `None` if that is not known.
+fn schemas(view: &View, about: About, values: &[Datum]) -> Option<BTreeSet<Oid>> {
     let mut found = BTreeSet::new();
-    if matches!(about, About::Schema | About::Namespace) {
-        // One pass for all values: a join tells the schema of each row of its other side.
-        let (mut names, mut oids) = (BTreeSet::<&str>::new(), BTreeSet::<Oid>::new());
-        for value in values {
-            match (about, value) {
-                (_, Datum::Null) => {}
-                (About::Schema, Datum::Text(name)) => _ = names.insert(&**name),
-                (About::Schema, _) => return None,
-                (_, value) => _ = oids.insert(value.as_oid()?),
-            }
-        }
-        let is_named = |schema: Oid| !names.is_empty() && view.schema_name(schema).is_some_and(|name| names.contains(name));
-        view.relations_in(|schema| oids.contains(&schema) || is_named(schema), &mut found);
-        return Some(found);
-    }
     for value in values {
         match (about, value) {
             (_, Datum::Null) => {}
-            (About::Name, Datum::Text(name)) => view.relations_named(name, &mut found),
+            (About::Schema, Datum::Text(name)) if **name == *toast::SCHEMA.1 => _ = found.insert(toast::SCHEMA.0),
+            (About::Schema, Datum::Text(name)) => found.extend(view.catalog.schema_named(view.database, name)),
+            (About::Schema, _) => return None,
+            (_, value) => _ = found.insert(value.as_oid()?),
+        }
+    }
+    Some(found)
+}
+
+/// The relations that rows with one of these values are about; `None` if that is not known. Names are looked up in `schemas`, or in all.
+fn named(view: &View, about: About, values: &[Datum], schemas: Option<&BTreeSet<Oid>>) -> Option<BTreeSet<Oid>> {
+    let mut found = BTreeSet::new();
+    for value in values {
+        match (about, value) {
+            (_, Datum::Null) => {}
+            (About::Name, Datum::Text(name)) => view.relations_named(name, schemas, &mut found),
             (About::TypeName, Datum::Text(name)) => {
-                view.relations_named(name, &mut found);
-                view.relations_named(name.trim_start_matches('_'), &mut found);
+                view.relations_named(name, schemas, &mut found);
+                view.relations_named(name.trim_start_matches('_'), schemas, &mut found);
             }
             (About::Name | About::TypeName, _) => return None,
             (About::Type, value) => {
@@ -147,6 +154,9 @@ fn named(view: &View, about: About, values: &[Datum]) -> Option<BTreeSet<Oid>> {
                 let of_default = || default_table(oid).filter(|table| view.catalog.relations.contains_key(table));
                 let owner = view.owner(oid).or_else(of_array).or_else(of_default);
                 match (about, owner) {
+                    (About::DependedOn, None) if view.routine(oid).is_some() || view.catalog.types.contains_key(&oid) => {
+                        dependents(view, oid, &mut found);
+                    }
                     (About::DependedOn, None) => return None,
                     // Nothing of a relation: rows about other objects do not go by relations.
                     (_, None) => {}
@@ -163,31 +173,13 @@ fn named(view: &View, about: About, values: &[Datum]) -> Option<BTreeSet<Oid>> {
     Some(found)
 }
 
-/// Adds the relations that depend on one: tables with foreign keys to it, views on it, sequences of its columns, its children, tables that use a sequence.
+/// Adds the relations that may depend on one.
 fn dependents(view: &View, on: Oid, found: &mut BTreeSet<Oid>) {
-    if let Some(Class::Relation(relation)) = view.class(on) {
-        match &relation.kind {
-            RelationKind::Table(table) => {
-                found.extend(&table.referenced_by);
-                found.extend(crate::catalog::partition::referring_relations(&view.catalog, relation));
-                found.extend(table.columns.iter().filter_map(|c| c.owned_sequence));
-            }
-            RelationKind::Sequence(_) => {
-                let counts = |r: &&RelationDescriptor| shown_columns(r).iter().any(|c| relations_in_default(view, c).contains(&on));
-                found.extend(view.relations().filter(counts).map(|r| r.id));
-            }
-            RelationKind::View(_) => {}
-        }
+    if let Some(Class::Relation(relation)) = view.class(on)
+        && let Some(table) = relation.table()
+    {
+        found.extend(&table.referenced_by);
+        found.extend(crate::catalog::partition::referring_relations(&view.catalog, relation));
     }
-    found.extend(view.views().filter(|(_, v)| v.depends_on.contains(&on)).map(|(r, _)| r.id));
-    let constant = references::relation_constant(on);
-    let reads = |r: &RelationDescriptor| {
-        pinned::has_in_query_or_condition(r, &constant)
-            || r.policies.iter().any(|policy| policy.depends_on.contains(&on))
-            || r.materialized.as_ref().is_some_and(|view| view.depends_on.contains(&on))
-            || r.triggers.constraints().any(|constraint| constraint.referenced == Some(on))
-            || r.parents.contains(&on)
-            || r.partition.as_ref().is_some_and(|of| of.parent == on)
-    };
-    found.extend(view.catalog.relations.values().filter(|r| reads(r)).map(|r| r.id));
+    found.extend(dependency::users(&view.catalog.relations, &[Used::Object(on), Used::SequenceName]).iter().map(|user| user.id));
 }

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use meridian_sql_catalog::dependency::{self, Used};
+
 use super::attributes::default_oid;
 use super::cells::{Row, row};
 use super::user_types::domain_default;
@@ -63,19 +65,37 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
         if let Some(required) = crate::catalog::extension::required_by(&extension.name).and_then(|name| cx.view.extension(name)) {
             found.add(this, Object("pg_extension", required.id, 0), NORMAL);
         }
-        extensions::members(&extension.name).for_each(|(table, oid)| found.add(Object(table, oid, 0), this, EXTENSION));
+        let members = extensions::members(&extension.name).chain(cx.view.created_members(&extension.name));
+        members.for_each(|(table, oid)| found.add(Object(table, oid, 0), this, EXTENSION));
     }
     for collation in cx.view.catalog.databases.get(&cx.view.database).into_iter().flat_map(|database| &database.collations) {
         found.add(Object("pg_collation", collation.id, 0), schema(collation.schema), NORMAL);
     }
-    cx.view.types().for_each(|ty| found.user_type(ty));
-    cx.view.routines().for_each(|routine| found.routine(routine));
+    match used_relations(cx) {
+        Some(used) => {
+            dependency::users(&cx.view.catalog.types, &used).into_iter().for_each(|ty| found.user_type(ty));
+            dependency::routines(&cx.view.catalog, &used).into_iter().for_each(|routine| found.routine(routine));
+        }
+        None => {
+            cx.view.types().for_each(|ty| found.user_type(ty));
+            cx.view.routines().for_each(|routine| found.routine(routine));
+        }
+    }
     cx.view.user_objects().for_each(|object| found.user_object(object));
     cx.relations().for_each(|relation| found.relation(relation));
     for trigger in cx.view.event_triggers() {
         found.add(Object("pg_event_trigger", trigger.id, 0), Object("pg_proc", trigger.function, 0), NORMAL);
     }
     Some(found.rows)
+}
+
+/// The values that the statement wants in `objid` or `refobjid`, if all are relations. Only the types and routines that use those have such rows.
+fn used_relations(cx: &Cx<'_>) -> Option<Vec<Used<'static>>> {
+    const OBJID: usize = 1;
+    const REFOBJID: usize = 4;
+    let is_relation = |oid: &Oid| cx.view.catalog.relations.get(oid).is_some_and(|relation| relation.database == cx.view.database);
+    let mut conditions = cx.conditions.iter().filter(|asked| matches!(asked.column, OBJID | REFOBJID));
+    conditions.find_map(|asked| asked.values.iter().map(|value| value.as_oid().filter(is_relation).map(Used::Object)).collect())
 }
 
 /// The relations that a printed expression names in `regclass` literals: `nextval('ticket'::regclass)`.
@@ -101,7 +121,7 @@ fn relations_in(view: &View, printed: &str) -> BTreeSet<Oid> {
 }
 
 /// The relations that a column's default names.
-pub(super) fn relations_in_default(view: &View, column: &ColumnDescriptor) -> BTreeSet<Oid> {
+fn relations_in_default(view: &View, column: &ColumnDescriptor) -> BTreeSet<Oid> {
     view.plain_default(column).map(|printed| relations_in(view, &printed)).unwrap_or_default()
 }
 
@@ -126,7 +146,8 @@ impl Dependencies<'_> {
     /// The users' types that a stored expression names.
     fn uses_types_in(&mut self, from: Object, text: &str) {
         let view = self.view;
-        view.types().filter(|ty| references::mentions(text, ty.ty)).for_each(|ty| self.add(from, of_type(ty.ty), NORMAL));
+        let named = dependency::of_definition(text).into_iter().filter_map(|oid| view.catalog.types.get(&oid));
+        named.filter(|ty| references::mentions(text, ty.ty)).for_each(|ty| self.add(from, of_type(ty.ty), NORMAL));
     }
 
     /// The routines that a stored definition calls.
@@ -235,6 +256,10 @@ impl Dependencies<'_> {
             self.add(policy_object, this, AUTOMATIC);
             policy.depends_on.iter().for_each(|on| self.add(policy_object, class(*on), NORMAL));
             policy.using.iter().chain(&policy.check).for_each(|text| self.uses_relations_in(policy_object, text));
+        }
+        if let Some(text) = meridian_sql_catalog::ttl_expression::pinned(relation) {
+            self.uses_types_in(this, text);
+            self.uses_relations_in(this, text);
         }
         relation.triggers.list.iter().for_each(|trigger| self.trigger(relation, trigger));
         for statistics in &relation.statistics {

@@ -2,7 +2,9 @@
 
 use std::borrow::Cow;
 
-use super::cells::{Row, row};
+use meridian_sql_catalog::pg_cron;
+
+use super::cells::{Row, array, row};
 use super::view::View;
 use super::{Cx, extension_classes, fixed};
 use crate::catalog::descriptor::{ExtensionDescriptor, INFORMATION_SCHEMA_OID, Oid, PG_CATALOG_OID, ROOT_ROLE_OID};
@@ -30,6 +32,18 @@ impl View {
     /// One of them by name.
     pub fn extension(&self, name: &str) -> Option<&ExtensionDescriptor> {
         self.extensions().find(|extension| extension.name == name)
+    }
+
+    fn pg_cron_relations(&self) -> Vec<Oid> {
+        pg_cron::RELATIONS.iter().filter_map(|name| Some(pg_cron::relation(&self.catalog, self.database, name)?.id)).collect()
+    }
+
+    /// The objects that `CREATE EXTENSION` has created for an extension, each by its system table and OID.
+    pub fn created_members(&self, extension: &str) -> Vec<(&'static str, Oid)> {
+        let Some(schema) = pg_cron::schema(&self.catalog, self.database).filter(|_| extension == pg_cron::EXTENSION) else { return vec![] };
+        let routines = pg_cron::FUNCTIONS.iter().flat_map(|name| self.catalog.routines_named(schema, name));
+        let relations = self.pg_cron_relations().into_iter().map(|oid| ("pg_class", oid));
+        routines.map(|routine| ("pg_proc", routine.id)).chain(relations).chain([("pg_namespace", schema)]).collect()
     }
 
     /// The schema of a built-in object: that of its extension, if it has one and that was created.
@@ -76,7 +90,20 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
     let installed = |e: &BuiltInExtension| e.name == "plpgsql" || cx.view.extension(e.name).is_some();
     Some(match table {
         "pg_extension" => {
-            let created = cx.view.extensions().map(|e| row![e.id, &e.name, e.owner, e.schema, true, &e.version, (), ()]);
+            let created = cx.view.extensions().map(|e| {
+                let dumped = (e.name == pg_cron::EXTENSION).then(|| cx.view.pg_cron_relations());
+                let conditions = dumped.as_ref().map(|dumped| array(DataType::TEXT, dumped.iter().map(|_| "")));
+                row![
+                    e.id,
+                    &e.name,
+                    e.owner,
+                    e.schema,
+                    dumped.is_none(),
+                    &e.version,
+                    dumped.map(|oids| array(DataType::OID, oids)),
+                    conditions
+                ]
+            });
             [row![PLPGSQL, "plpgsql", ROOT_ROLE_OID, PG_CATALOG_OID, false, "1.0", (), ()]].into_iter().chain(created).collect()
         }
         "pg_available_extensions" => {
@@ -84,9 +111,19 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
         }
         "pg_available_extension_versions" => {
             let version = |e: &BuiltInExtension| {
-                let schema = (e.name == "plpgsql").then_some("pg_catalog");
-                // Every one is trusted: CREATE on the database is enough.
-                row![e.name, e.version, installed(e), true, true, schema.is_none(), schema, required(e.name), e.comment]
+                let schema = matches!(e.name, "plpgsql" | pg_cron::EXTENSION).then_some("pg_catalog");
+                // For a trusted one, CREATE on the database is enough.
+                row![
+                    e.name,
+                    e.version,
+                    installed(e),
+                    true,
+                    e.name != pg_cron::EXTENSION,
+                    schema.is_none(),
+                    schema,
+                    required(e.name),
+                    e.comment
+                ]
             };
             all_extensions().map(version).collect()
         }

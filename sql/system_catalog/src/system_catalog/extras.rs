@@ -9,8 +9,10 @@ use super::login_rules::LoginRuleSource;
 use super::report::{Report, Topic};
 use crate::catalog::descriptor::Oid;
 use crate::catalog::replication::state::{SlotStatus, SubscriptionStatus};
+use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::Result;
-use crate::types::DataType;
+use crate::rights::Rights;
+use crate::types::{DataType, Datum};
 
 /// The TLS of a session's connection: a row of `pg_stat_ssl`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -213,6 +215,10 @@ pub trait SystemExtras: Send + Sync {
     /// When this gateway began to count, in microseconds since 2000-01-01 UTC.
     fn counting_since(&self) -> Option<i64> {
         None
+    }
+    /// The rows of `meridian_jobs` that a role may see.
+    async fn jobs(&self, _catalog: &CatalogSnapshot, _rights: &Rights<'_>) -> Result<Vec<Vec<Datum>>> {
+        Ok(vec![])
     }
     /// The replication slots of the cluster.
     async fn replication_slots(&self) -> Result<Vec<SlotStatus>> {

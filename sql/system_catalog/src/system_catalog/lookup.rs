@@ -239,7 +239,10 @@ impl CatalogLookup for Lookup {
                 }
                 _ => Datum::Null,
             }),
-            "pg_get_publication_tables" => self.view.publication_tables(text(0)),
+            "pg_get_publication_tables" => match args.first() {
+                Some(Datum::Array(names)) => self.view.tables_of_publications(&names.elements),
+                _ => self.view.publication_tables(text(0)),
+            },
             "pg_get_function_sqlbody" => Ok(Datum::Null),
             "pg_get_function_result" => maybe(definitions::function_result(oid())),
             "pg_get_partkeydef" => maybe(self.view.partition_key(oid())),

@@ -1,6 +1,6 @@
 //! Publications, subscriptions and replication slots.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Cx;
 use super::cells::{Cell, Row, array, row, vector};
@@ -96,6 +96,26 @@ impl View {
             Datum::Record(fields.into())
         };
         Ok(array(DataType::RECORD, self.shown_tables(definitions.publication(name)?)?.map(record)))
+    }
+
+    /// The same in the form of release 18. It always lists the columns, and leaves out a partition whose ancestor is listed too.
+    pub(super) fn tables_of_publications(&self, names: &[Datum]) -> Result<Datum> {
+        let (definitions, mut all) = (Definitions::in_database(&self.catalog, self.database)?, Vec::new());
+        for name in names {
+            let publication = definitions.publication(name.as_str().unwrap_or_default())?;
+            all.extend(self.shown_tables(publication)?.map(|table| (publication.id, table)));
+        }
+        let listed: BTreeSet<Oid> = all.iter().map(|(_, table)| table.shown_as.id).collect();
+        all.retain(|(_, table)| {
+            !table.lineage(&self.catalog).skip_while(|id| *id != table.shown_as.id).skip(1).any(|id| listed.contains(&id))
+        });
+        let record = |(publication, table): (Oid, PublishedTable)| {
+            let mut numbers: Vec<i16> = table.columns().map(|column| table.shown_as.attnum(column.id) as i16).collect();
+            numbers.sort_unstable();
+            let fields: Row = row![publication, table.shown_as.id, (!numbers.is_empty()).then(|| vector(DataType::INT2, numbers)), ()];
+            Datum::Record(fields.into())
+        };
+        Ok(array(DataType::RECORD, all.into_iter().map(record)))
     }
 }
 

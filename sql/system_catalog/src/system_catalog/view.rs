@@ -156,14 +156,6 @@ impl View {
         self.relations().filter_map(|r| Some((r, r.table()?)))
     }
 
-    /// Views of this database.
-    pub fn views(&self) -> impl Iterator<Item = (&RelationDescriptor, &ViewDescriptor)> {
-        self.relations().filter_map(|r| match &r.kind {
-            RelationKind::View(v) => Some((r, v)),
-            _ => None,
-        })
-    }
-
     /// Schemas of this database: OID, name, owner, comment.
     pub fn schemas(&self) -> Vec<(Oid, &str, Oid, Option<&str>)> {
         let mut all = vec![
@@ -262,21 +254,24 @@ impl View {
         self.constraints.get_or_init(all).get(&oid).copied()
     }
 
-    /// Adds the relations of a name in any schema, and the tables of indexes of that name.
-    pub fn relations_named(&self, name: &str, found: &mut BTreeSet<Oid>) {
+    /// Adds the relations of a name, and the tables of indexes of that name. `schemas`: where to look; `None`: in all.
+    pub fn relations_named(&self, name: &str, schemas: Option<&BTreeSet<Oid>>, found: &mut BTreeSet<Oid>) {
         found.extend(system_18::visible_named(name).map(|r| r.oid).or_else(|| self.table_of_toast_named(name)));
-        let schemas = self.catalog.schemas.values().filter(|s| s.database == self.database);
-        found.extend(schemas.filter_map(|s| self.catalog.by_name.find(s.id, name).copied()));
+        let find = |schema: Oid| self.catalog.by_name.find(schema, name).copied();
+        match schemas {
+            Some(schemas) => found.extend(schemas.iter().copied().filter_map(find)),
+            None => found.extend(self.catalog.schemas.values().filter(|s| s.database == self.database).filter_map(|s| find(s.id))),
+        }
     }
 
-    /// Adds the relations of some schemas.
-    pub fn relations_in(&self, is_wanted: impl Fn(Oid) -> bool, found: &mut BTreeSet<Oid>) {
-        found.extend(system_18::visible_relations().into_iter().filter(|r| is_wanted(r.schema)).map(|r| r.oid));
-        if is_wanted(toast::SCHEMA.0) {
-            return found.extend(self.relations().filter(|r| is_wanted(r.schema) || toast::oid(r).is_some()).map(|r| r.id));
+    /// The relations of some schemas.
+    pub fn relations_in(&self, schemas: &BTreeSet<Oid>) -> BTreeSet<Oid> {
+        let system = system_18::visible_relations().into_iter().filter(|r| schemas.contains(&r.schema)).map(|r| r.oid);
+        if schemas.contains(&toast::SCHEMA.0) {
+            let own = self.relations().filter(|r| schemas.contains(&r.schema) || toast::oid(r).is_some());
+            return system.chain(own.map(|r| r.id)).collect();
         }
-        let schemas = self.catalog.schemas.values().filter(|schema| schema.database == self.database && is_wanted(schema.id));
-        found.extend(schemas.flat_map(|schema| self.catalog.by_name.within(schema.id)));
+        system.chain(schemas.iter().flat_map(|schema| self.catalog.by_name.within(*schema)).copied()).collect()
     }
 
     /// What an OID of `pg_class` is, in this database.

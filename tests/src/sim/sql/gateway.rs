@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use meridian::backup_simulation::SimulatedBackups;
 use meridian_clock::{Entropy, TaskGroup};
+use meridian_replication::api::Locality;
 use meridian_replication::registry::FOUNDER;
 use meridian_sql::error::{Result as SqlResult, SqlError};
 use meridian_sql::session::api::{Field, ResultSink, SessionStart, TransactionStatus};
@@ -15,9 +17,12 @@ use meridian_sql::session::{Database, Session, logical_replication, upkeep};
 use meridian_sql::types::{Datum, Io, to_text};
 use meridian_txn::api::Kv;
 
+use super::backups;
+use super::bucket::Access;
 use super::history::{Answer, Failure};
 use super::loopback::Loopback;
-use crate::sim::plan::Level;
+use crate::sim::node::Machine;
+use crate::sim::plan::{Level, Plan};
 
 /// Pause between two attempts to write the first catalog.
 const BOOTSTRAP_RETRY: Duration = Duration::from_millis(300);
@@ -27,6 +32,7 @@ const PIDS_PER_NODE: i32 = 1 << 20;
 /// SQL on one process.
 pub struct Gateway {
     pub(super) database: Arc<Database>,
+    pub(super) backups: Option<SimulatedBackups>,
     next_pid: Arc<AtomicI32>,
 }
 
@@ -53,23 +59,39 @@ impl Gateway {
                 }
             });
         }
-        tasks.spawn(upkeep::run(database.clone()));
-        Gateway { database, next_pid: Arc::new(AtomicI32::new(node.0 as i32 * PIDS_PER_NODE)) }
+        upkeep::start(&database, tasks);
+        Gateway { database, backups: None, next_pid: Arc::new(AtomicI32::new(node.0 as i32 * PIDS_PER_NODE)) }
     }
 
     /// Also runs slots and subscriptions, if one of `scenarios` needs them. Their tasks would change the schedules of all recorded seeds.
     pub(crate) fn for_scenarios(self, scenarios: &[String], tasks: &TaskGroup) -> Gateway {
-        if scenarios.iter().any(|name| name == "change_streams" || name == "stream_events") {
+        if scenarios.iter().any(|name| name == "change_streams" || name == "stream_events" || name == super::jobs::NAME) {
             let loopback = Loopback { database: Arc::downgrade(&self.database), tasks: tasks.clone(), next_pid: self.next_pid.clone() };
             logical_replication::start(&self.database, Arc::new(loopback), tasks);
         }
         self
     }
 
+    /// Also takes part in backups, if the run is about them.
+    pub(crate) fn for_backups(self, plan: &Plan, machine: &Machine, entropy: &Entropy, tasks: &TaskGroup) -> Gateway {
+        let start = || {
+            let access =
+                Access { bucket: machine.bucket.clone(), is_allowed: backups::reaches_target(plan.seed, self.database.kv().node().0) };
+            let locality = Locality(vec![("region".into(), machine.region.clone())]);
+            SimulatedBackups::start(self.database.clone(), locality, tasks, entropy, Arc::new(access))
+        };
+        Gateway { backups: backups::is_chosen(&plan.overrides).then(start), ..self }
+    }
+
     /// Logs in as the superuser, with `level` as the default of the session.
     pub(super) async fn connect(&self, level: Level, extended: bool) -> Result<Connection, Failure> {
+        self.connect_to("defaultdb", level, extended).await
+    }
+
+    /// The same in any database.
+    pub(super) async fn connect_to(&self, database: &str, level: Level, extended: bool) -> Result<Connection, Failure> {
         let parameters = vec![("default_transaction_isolation".to_owned(), level.sql().to_owned())];
-        let start = SessionStart { user: "root".into(), database: "defaultdb".into(), parameters, ..SessionStart::default() };
+        let start = SessionStart { user: "root".into(), database: database.into(), parameters, ..SessionStart::default() };
         let pid = self.next_pid.fetch_add(1, Ordering::Relaxed);
         let session = Box::pin(Session::open(self.database.clone(), start, pid)).await.map_err(failure)?;
         Ok(Connection { session, level, prepared: extended.then(BTreeMap::new) })

@@ -11,14 +11,19 @@
 //!   storage     below SQL: split points, the number of entries in each index, planted damage
 //!   story       a violation with the transactions around it
 //!   upgrade     a run of its own: the migrations to cluster version 8 on nodes that die
+//!   jobs        a run of its own: the owners of background jobs fail
+//!   backups     a run of its own: the archive, backups and restores, with the files in a `bucket` that fails
 //! ```
 //! A run: the schema is created; clients run scripts and an auditor checks snapshots while the nemesis strikes; everything heals; every
 //! client must commit again; a last audit runs; then the whole history is checked.
 
+pub(super) mod backups;
+mod bucket;
 mod check;
 mod client;
 mod gateway;
 mod history;
+pub(super) mod jobs;
 mod loopback;
 mod scenarios;
 mod script;
@@ -38,6 +43,7 @@ use super::cluster::Cluster;
 use super::plan::{Level, Plan};
 use super::signal::Signal;
 use super::{RECOVERY_LIMIT, all_served, compare_replicas, eventually, nemesis};
+pub use bucket::Bucket;
 use check::{Kind, Violation};
 use client::{Client, Job};
 pub use gateway::Gateway;
@@ -53,6 +59,8 @@ const PROGRESS_LIMIT: Duration = Duration::from_secs(60);
 const PHASE_LIMIT: Duration = Duration::from_secs(120);
 /// The run of [`upgrade`] must end within this time.
 const UPGRADE_LIMIT: Duration = Duration::from_secs(600);
+/// The runs of [`jobs`] and [`backups`] must end within this time.
+const JOBS_LIMIT: Duration = Duration::from_secs(900);
 /// Attempts at each script of the last audit.
 const AUDIT_ATTEMPTS: usize = 5;
 /// Sessions of each scenario, beside the plan's `clients`.
@@ -60,7 +68,7 @@ const SESSIONS_MIN: usize = 3;
 
 /// The names of all scenarios.
 pub fn scenario_names() -> impl Iterator<Item = &'static str> {
-    scenarios::named().map(|(name, _)| name).chain([upgrade::NAME])
+    scenarios::named().map(|(name, _)| name).chain([upgrade::NAME, jobs::NAME, backups::NAME])
 }
 
 /// What the seed of a run with SQL stands for.
@@ -102,6 +110,12 @@ pub async fn run_phases(cluster: &Arc<Cluster>) -> Result<(), String> {
     let mut rng = Entropy::seeded(cluster.plan.seed).fork("sql workload").rng();
     if cluster.plan.overrides.scenarios.as_deref().is_some_and(|names| names == [upgrade::NAME]) {
         return timeout(UPGRADE_LIMIT, upgrade::run_phases(cluster, &mut rng)).await.map_err(|_| "the upgrade hangs")?;
+    }
+    if jobs::is_chosen(&cluster.plan.overrides) {
+        return timeout(JOBS_LIMIT, jobs::run_phases(cluster, &mut rng)).await.map_err(|_| "the jobs hang")?;
+    }
+    if backups::is_chosen(&cluster.plan.overrides) {
+        return timeout(JOBS_LIMIT, Box::pin(backups::run_phases(cluster, &mut rng))).await.map_err(|_| "the backups hang")?;
     }
     let workload = Workload::of(&cluster.plan, &mut rng)?;
     timeout(PHASE_LIMIT, set_up(cluster, &workload, &mut rng)).await.map_err(|_| "creating the schema hangs")??;

@@ -111,7 +111,9 @@ async fn restart_all(cluster: &Arc<Cluster>, rng: &mut Rng) -> Result<(), String
 async fn check_lasting_failure(cluster: &Arc<Cluster>) -> Result<(), String> {
     let database = first_database(cluster)?;
     let reports = |expected: usize| {
-        let found = (database.migration_failures(), database.invalid_indexes());
+        let failures =
+            cluster.processes().iter().filter_map(|process| process.sql().ok()).map(|sql| sql.database.migration_failures()).sum();
+        let found = (failures, database.invalid_indexes());
         if found == (expected, expected) { Ok(()) } else { Err(format!("failures and invalid indexes: {found:?}")) }
     };
     let mut connection = connect(cluster).await?;

@@ -1,8 +1,9 @@
-// What is running? Schema changes, row TTL and other long statements, rebalancing, and the upgrade.
+// What is running? Background jobs, schema changes and other long statements, rebalancing, and the upgrade.
 
 import { query, request } from "../api.js";
-import { html } from "../dom.js";
+import { html, update } from "../dom.js";
 import { MISSING, count, nodeOfSession, number, seconds } from "../format.js";
+import { jobList } from "../job-list.js";
 import { Panel, badge, bar, note, poll } from "../panel.js";
 import { table } from "../table.js";
 
@@ -13,14 +14,16 @@ import { table } from "../table.js";
 const PAUSE_MS = 2000;
 /** Any statement is listed once it has run this long. */
 const LONG_STATEMENT_SECONDS = 10;
-/** The application name of a row TTL job. */
-const ROW_TTL = /^row TTL(?:: (\d+) of (\d+))?$/;
 const MAINTENANCE = /^\s*(create|alter|drop|reindex|truncate|refresh|analyze|vacuum|cluster|copy)\b/i;
 
 /** @param {import("../panel.js").PageContext} context */
 export function jobsPage({ root, viewer, signal }) {
   const [work, rebalancing, upgrade] = [new Panel("Schema changes and long statements"), new Panel("Rebalancing"), new Panel("Upgrade")];
-  root.append(work.element, rebalancing.element, upgrade.element);
+  const outcome = html("span", { class: "muted", role: "status" });
+  const jobs = new Panel("Background jobs", outcome);
+  root.append(work.element, jobs.element, rebalancing.element, upgrade.element);
+  const report = (/** @type {string} */ text) => update(outcome, text);
+  poll(signal, PAUSE_MS, async () => jobs.show(jobList((await query("jobs")).rows, report)), (error) => jobs.fail(error));
   poll(signal, PAUSE_MS, async () => work.show(workTable(await runningWork())), (error) => work.fail(error));
   if (!viewer.may_monitor) {
     [rebalancing, upgrade].forEach((panel) => panel.show(note("This is for superusers and members of pg_monitor.")));
@@ -34,21 +37,12 @@ export function jobsPage({ root, viewer, signal }) {
 /** The active sessions that do long work, each with its row of a progress view. */
 async function runningWork() {
   const { rows } = await query("sessions");
-  const expiring = rows.flatMap(rowTtlJob);
-  const active = rows.filter((session) => session.state === "active" && !ROW_TTL.test(session.application));
-  if (active.length === 0) return expiring;
+  const active = rows.filter((session) => session.state === "active");
+  if (active.length === 0) return [];
   const progress = new Map((await query("progress")).rows.map((row) => [row.pid, row]));
   return active
     .filter((session) => progress.has(session.pid) || MAINTENANCE.test(session.query) || session.statement_seconds >= LONG_STATEMENT_SECONDS)
-    .map((session) => ({ ...session, ...progress.get(session.pid) }))
-    .concat(expiring);
-}
-
-/** @param {Row} session @returns {Row[]} The session with its progress, if it is a row TTL job. */
-function rowTtlJob(session) {
-  const [name, done, total] = ROW_TTL.exec(session.application) ?? [];
-  if (!name) return [];
-  return [{ ...session, ...(done ? { phase: "deleting expired rows", done: Number(done), total: Number(total) } : { phase: "finding expired rows" }) }];
+    .map((session) => ({ ...session, ...progress.get(session.pid) }));
 }
 
 /** @param {Row} row */

@@ -43,6 +43,7 @@ use super::not_null::not_null_oids;
 use super::snapshot::CatalogSnapshot;
 use super::statistics::TableStatistics;
 use super::store::{CatalogStore, Descriptor};
+use super::temporary::Home;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::MAX_IDENTIFIER;
 use crate::privileges::StoredSetting;
@@ -67,6 +68,8 @@ pub struct DatabaseRestore {
     /// The states of sequences, and the range borders that users have asked for.
     other_rows: Vec<(Key, Bytes)>,
     statistics: Vec<TableStatistics>,
+    /// Where its storage is noted, if a job does the restore.
+    job_home: Option<Home>,
 }
 
 /// What `ALTER ROLE … IN DATABASE … SET` has stored with one role.
@@ -95,6 +98,17 @@ impl CatalogStore {
     /// `42P04` if the new name is taken, `3D000` if the backup lacks the database, `42704` if this cluster lacks one of its roles or regions, and `0A000` if new
     /// OIDs would change a key.
     pub async fn plan_database_restore(&self, image: &CatalogImage, name: &str, new_name: &str) -> Result<DatabaseRestore> {
+        self.plan_with_oids(image, name, new_name, None).await
+    }
+
+    /// The same plan again, on any node, for a job. `first_oid` is [`DatabaseRestore::first_oid`]. The storage of this plan belongs to no node, so
+    /// only [`CatalogStore::abandon_restore_job`] gives it up.
+    pub async fn plan_restore_job(&self, image: &CatalogImage, name: &str, new_name: &str, first_oid: Oid) -> Result<DatabaseRestore> {
+        let plan = self.plan_with_oids(image, name, new_name, Some(first_oid)).await?;
+        Ok(DatabaseRestore { job_home: Some(Home::of_restore(first_oid)), ..plan })
+    }
+
+    async fn plan_with_oids(&self, image: &CatalogImage, name: &str, new_name: &str, first_oid: Option<Oid>) -> Result<DatabaseRestore> {
         if new_name.is_empty() || new_name.len() > MAX_IDENTIFIER || new_name.contains('\0') {
             return Err(SqlError::new(
                 SqlState::INVALID_NAME,
@@ -108,7 +122,10 @@ impl CatalogStore {
         self.check_regions(&source)?;
         let (mut numbering, used_roles) = collect_oids(&mut source).map_err(with_workaround)?;
         let roles = match_roles(&source, &running, used_roles, &mut numbering)?;
-        numbering.assign(self.reserve_oids(Oid::try_from(numbering.count()).unwrap_or(Oid::MAX), NUMBER_BITS).await?);
+        match first_oid {
+            Some(first) => numbering.assign(first),
+            None => numbering.assign(self.reserve_oids(Oid::try_from(numbering.count()).unwrap_or(Oid::MAX), NUMBER_BITS).await?),
+        }
         DatabaseRestore::new(image, source, numbering, roles, new_name).map_err(with_workaround)
     }
 
@@ -184,6 +201,7 @@ impl DatabaseRestore {
             roles,
             other_rows: Vec::new(),
             statistics: Vec::new(),
+            job_home: None,
         };
         let relations: Vec<_> = restore.source.relations.values().filter(|relation| relation.database == database.id).cloned().collect();
         relations.iter().try_for_each(|relation| restore.add_contents(image, relation))?;
@@ -239,6 +257,16 @@ impl DatabaseRestore {
             }
         }
         Ok(())
+    }
+
+    /// The first of the OIDs that it has reserved.
+    pub fn first_oid(&self) -> Oid {
+        self.numbering.first
+    }
+
+    /// The OID that the database gets.
+    pub fn new_oid(&self) -> Oid {
+        self.numbering.get(Class::Database, self.database)
     }
 
     /// Whether one of its tables had a storage id in this range.

@@ -46,6 +46,8 @@ pub(super) struct Numbering {
     listed: BTreeSet<(Class, Oid)>,
     /// The new number by old number and class.
     numbers: BTreeMap<(Oid, Class), Oid>,
+    /// The least of those.
+    pub first: Oid,
     /// The roles that have a namesake in the running cluster.
     pub roles: BTreeMap<Oid, Oid>,
 }
@@ -77,6 +79,7 @@ impl Numbering {
 
     /// Gives out [`Self::count`] numbers from `first` on.
     pub fn assign(&mut self, first: Oid) {
+        self.first = first;
         self.numbers.values_mut().zip(first..).for_each(|(number, new)| *number = new);
     }
 

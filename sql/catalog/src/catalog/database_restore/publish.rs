@@ -1,7 +1,7 @@
 //! The transactions of a database's restore.
 //!
 //! Until the database is published, its storage is noted like that of this node's temporary tables. So the garbage job gets the rows of a restore that
-//! is abandoned, or whose node starts again.
+//! is abandoned, or whose node starts again. The notes of a job belong to no node, because the job continues elsewhere.
 
 use meridian_txn::api::{Expect, KvError, KvTxn, LockMode, LockWait, ObjectLock, ObjectLocks, Queueing, SessionId, TxnOptions};
 
@@ -13,7 +13,7 @@ use crate::catalog::follow::{each_row, oid_at_end};
 use crate::catalog::object_locks::Lockable;
 use crate::catalog::objects::Kind;
 use crate::catalog::store::{CatalogStore, Descriptor, INTERNAL_RETRIES};
-use crate::catalog::temporary::discard;
+use crate::catalog::temporary::{Home, discard};
 use crate::error::{Result, SqlError, SqlState};
 
 impl DatabaseRestore {
@@ -35,7 +35,7 @@ impl DatabaseRestore {
 impl CatalogStore {
     /// Notes the storage of a restore. Its rows may be written from now on.
     pub async fn begin_database_restore(&self, restore: &DatabaseRestore) -> Result<()> {
-        let home = self.home;
+        let home = restore.job_home.unwrap_or(self.home);
         self.internal(|txn| {
             let notes: Vec<_> = restore.tables.values().map(|table| (home.note(table.storage), Buckets::encode(table.buckets))).collect();
             Box::pin(async move { Ok(notes.into_iter().try_for_each(|(key, buckets)| txn.put(key, buckets, Expect::AsRead))?) })
@@ -45,12 +45,21 @@ impl CatalogStore {
 
     /// Leaves the rows of a restore to the garbage job, unless its database has been published.
     pub async fn abandon_database_restore(&self, restore: &DatabaseRestore) -> Result<()> {
-        let home = self.home;
+        self.discard_noted(restore.job_home.unwrap_or(self.home), Some(restore.storage_ids())).await
+    }
+
+    /// The same for a plan of [`CatalogStore::plan_restore_job`]. It needs no access to the backup.
+    pub async fn abandon_restore_job(&self, first_oid: Oid) -> Result<()> {
+        self.discard_noted(Home::of_restore(first_oid), None).await
+    }
+
+    /// Discards the storage that is noted at `home`: all of it, or that with these ascending ids.
+    async fn discard_noted(&self, home: Home, storage_ids: Option<Vec<Oid>>) -> Result<()> {
         self.internal(|txn| {
-            let (storage_ids, mut noted) = (restore.storage_ids(), Vec::new());
+            let (storage_ids, mut noted) = (storage_ids.clone(), Vec::new());
             Box::pin(async move {
-                each_row(txn, &home.prefix(), |key, _| {
-                    noted.extend(oid_at_end(key).filter(|id| storage_ids.binary_search(id).is_ok()));
+                each_row(txn, &home.own_prefix(), |key, _| {
+                    noted.extend(oid_at_end(key).filter(|id| storage_ids.as_ref().is_none_or(|ids| ids.binary_search(id).is_ok())));
                     Ok(())
                 })
                 .await?;
@@ -109,7 +118,7 @@ impl CatalogStore {
         txn.rely_on(&changes.take_relied(), catalog.stored.whole(), at);
         changes.flush(txn).await?;
         restore.other_rows.iter().try_for_each(|(key, value)| txn.put(key.clone(), value.clone(), Expect::AsRead))?;
-        restore.storage_ids().into_iter().try_for_each(|id| txn.delete(self.home.note(id)))?;
+        restore.storage_ids().into_iter().try_for_each(|id| txn.delete(restore.job_home.unwrap_or(self.home).note(id)))?;
         let sealed = changes.seal(txn, LockWait::Block(None)).await?;
         locks.commit(txn, false).await?;
         sealed.into_iter().for_each(|committed| self.adopt(committed));

@@ -52,10 +52,11 @@ impl TableMove {
         if stored.is_empty() || (self.renumbered.is_empty() && !self.has_xmin) {
             return Ok(stored);
         }
-        let mut row = RowWriter::with_capacity(stored.len());
+        let (mut row, references) = (RowWriter::with_capacity(stored.len()), references(&stored)?);
         for column in RowReader::new(&stored) {
             let (id, value) = column?;
-            match self.renumbered.get(&id) {
+            // A value that is stored apart has no OIDs.
+            match self.renumbered.get(&id).filter(|_| references.iter().all(|(apart, _)| *apart != id)) {
                 Some(&ty) => {
                     let mut datum = decode_column(ty, value)?;
                     Values { shapes, numbering }.renumber(&mut datum, ty);
@@ -65,7 +66,7 @@ impl TableMove {
                 None => row.push(id, value),
             }
         }
-        let (row, references) = (row.finish(), references(&stored)?);
+        let row = row.finish();
         Ok(if references.is_empty() { row } else { replace_columns(&row, &[], &references)? }.into())
     }
 }

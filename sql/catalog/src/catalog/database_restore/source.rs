@@ -7,7 +7,7 @@ use crate::catalog::backup::CatalogImage;
 use crate::catalog::descriptor::{Commented, DatabaseDescriptor, Oid};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::statistics::{TableStatistics, column_statistics_key, statistics_key};
-use crate::catalog::store::{Descriptor, decode, described_there};
+use crate::catalog::store::{Descriptor, decode};
 use crate::error::{Result, SqlError, SqlState};
 
 /// The descriptors of a database, under the OIDs of the backup.
@@ -22,8 +22,7 @@ pub(super) struct SourceDatabase {
 impl SourceDatabase {
     /// `3D000` if the backup has no database of this name.
     pub fn read(image: &CatalogImage, name: &str) -> Result<Self> {
-        let stored = image.catalog_rows().filter(|(key, _)| described_there(key).is_some());
-        let mut descriptors: Vec<Descriptor> = stored.map(|(_, row)| Descriptor::from_stored(row)).collect::<Result<_>>()?;
+        let mut descriptors = image.descriptors()?;
         let mut catalog = CatalogSnapshot::default();
         descriptors.iter().for_each(|descriptor| catalog.insert(descriptor.clone()));
         let Some(database) = catalog.database_named(name).map(|database| DatabaseDescriptor::clone(database)) else {

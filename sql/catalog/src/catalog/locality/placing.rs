@@ -6,7 +6,7 @@
 //! The rows of a dropped or rewritten table are there until nobody reads them any more. Their wishes stay for as long ([`Placing::forget`]): what may not leave a region does not leave
 //! it as garbage either.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,6 +28,7 @@ use crate::catalog::objects::Kind;
 use crate::catalog::partition::parts;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::uses;
+use crate::dependency::Used;
 use crate::error::Result;
 use crate::types::DataType;
 
@@ -101,6 +102,16 @@ impl Placing {
             self.prepared.extend(new.into_iter().map(|(start, wishes)| (start.to_vec(), wishes)));
         }
         Ok(())
+    }
+
+    /// One placement for each set of bans that the changed tables have now, and did not have before.
+    pub(crate) fn new_confinements(&self, now: &CatalogSnapshot) -> Vec<SpanConfig> {
+        let (before, after) = self.wished(now);
+        let used_areas = self.areas.iter().filter(|(_, is_used)| **is_used).filter_map(|(database, _)| now.databases.get(database));
+        let of_areas = used_areas.flat_map(|database| super::of_area(database).into_values());
+        let bans = |config: &SpanConfig| -> Vec<Share> { config.placed.iter().filter(|share| share.replicas == 0).cloned().collect() };
+        let mut known: BTreeSet<Vec<Share>> = before.values().map(bans).chain([Vec::new()]).collect();
+        after.into_values().chain(of_areas).filter(|config| known.insert(bans(config))).collect()
     }
 
     /// What was wished for the changed tables, as far as it is written, and what is now.
@@ -195,22 +206,34 @@ pub fn of_relation(catalog: &CatalogSnapshot, table: Oid) -> Wishes {
 /// Whether a change of a relation may be one of where a sequence counts.
 fn counts_elsewhere(oid: Oid, then: &CatalogSnapshot, now: &CatalogSnapshot) -> bool {
     uses::unnoted(|| {
-        let (then, now) = (then.relations.get(&oid), now.relations.get(&oid));
-        let is_sequence = |relation: &Arc<RelationDescriptor>| matches!(relation.kind, RelationKind::Sequence(_));
-        let locality = |relation: &Arc<RelationDescriptor>| relation.locality.clone();
-        then.or(now).is_some_and(is_sequence) || then.and_then(locality) != now.and_then(locality)
+        let home = |catalog: &CatalogSnapshot| match catalog.relations.get(&oid)?.locality.as_ref()? {
+            TableLocality::ByTable(region) => region.clone(),
+            _ => None,
+        };
+        home(then) != home(now) || has_own_placement(then, oid) || has_own_placement(now, oid)
     })
+}
+
+/// Whether a relation is a sequence that is placed unlike the one before it. Any other one adds nothing to [`of_all_sequences`].
+fn has_own_placement(catalog: &CatalogSnapshot, oid: Oid) -> bool {
+    let placement = |relation: &Arc<RelationDescriptor>| match &relation.kind {
+        RelationKind::Sequence(sequence) => Some((relation.database, home_of(catalog, relation, sequence), Counters::of(relation).regions)),
+        _ => None,
+    };
+    let Some((database, home, regions)) = catalog.relations.get(&oid).and_then(placement) else { return false };
+    let previous = catalog.relations.user_before(Used::Counters.key(), oid).and_then(placement);
+    previous.is_none_or(|previous| previous.1 != home || !regions.is_empty() && (previous.0, previous.2) != (database, regions))
 }
 
 /// A number comes from the leaseholder of its sequence's row, so that is to be where numbers are taken: with the table that owns the sequence, or in the primary region. Two schema changes
 /// at one moment may leave a row elsewhere; that costs trips and nothing else, so they need not wait for each other.
 fn of_all_sequences(catalog: &CatalogSnapshot) -> Wishes {
     uses::unnoted(|| {
-        if catalog.databases.values().all(|database| database.regions.is_none()) {
+        if catalog.databases.users_of(Used::Regions.key()).next().is_none() {
             return Wishes::new();
         }
         let mut zones = BTreeMap::new();
-        for relation in catalog.relations.values() {
+        for relation in catalog.relations.users_of(Used::Counters.key()) {
             let RelationKind::Sequence(sequence) = &relation.kind else { continue };
             zones.insert(sequence_key(relation.id).to_vec(), home_of(catalog, relation, sequence));
             let Some(regions) = catalog.databases.get(&relation.database).and_then(|database| database.regions.as_ref()) else { continue };

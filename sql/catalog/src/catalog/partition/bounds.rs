@@ -117,6 +117,26 @@ fn with_any_of<'d>(key: &[&ColumnDescriptor], parts: &'d [Part], values: &[Optio
     Ok(None)
 }
 
+/// The lowest range partition that has rows between two bounds. Ranges are disjoint, so only the two that start next to `from` can be it.
+fn first_overlapping<'d>(key: &[&ColumnDescriptor], parts: &'d [Part], from: &ParsedBound, to: &ParsedBound) -> Result<Option<&'d Part>> {
+    let (mut below, mut above) = (None, None);
+    for part in parts {
+        let PartitionBound::Range { from: start, to: end } = &part.bound else { continue };
+        let start = ParsedBound::new(key, start)?;
+        let (nearest, nearer): (&mut Option<(&Part, ParsedBound, &[RangeBound])>, _) =
+            if start.compare(from, key)?.is_le() { (&mut below, Ordering::Greater) } else { (&mut above, Ordering::Less) };
+        if nearest.as_ref().map_or(Ok(nearer), |(_, other, _)| start.compare(other, key))? == nearer {
+            *nearest = Some((part, start, end));
+        }
+    }
+    for (part, start, end) in below.into_iter().chain(above) {
+        if start.compare(to, key)?.is_lt() && from.compare(&ParsedBound::new(key, end)?, key)?.is_lt() {
+            return Ok(Some(part));
+        }
+    }
+    Ok(None)
+}
+
 /// The partition that would have rows of a new one.
 pub fn conflict<'d>(key: &[&ColumnDescriptor], division: &'d Division, new: &PartitionBound) -> Result<Option<&'d Part>> {
     let parts = &division.parts;
@@ -131,22 +151,7 @@ pub fn conflict<'d>(key: &[&ColumnDescriptor], division: &'d Division, new: &Par
             };
             parts.iter().find(meets)
         }
-        PartitionBound::Range { from, to } => {
-            let (from, to) = (ParsedBound::new(key, from)?, ParsedBound::new(key, to)?);
-            let mut first: Option<(&Part, ParsedBound)> = None;
-            for part in parts {
-                let PartitionBound::Range { from: start, to: end } = &part.bound else { continue };
-                if from.compare(&ParsedBound::new(key, end)?, key)?.is_ge() {
-                    continue;
-                }
-                let start = ParsedBound::new(key, start)?;
-                let is_first = first.as_ref().map_or(Ok(Ordering::Less), |(_, least)| start.compare(least, key))?.is_lt();
-                if is_first && start.compare(&to, key)?.is_lt() {
-                    first = Some((part, start));
-                }
-            }
-            first.map(|(part, _)| part)
-        }
+        PartitionBound::Range { from, to } => first_overlapping(key, parts, &ParsedBound::new(key, from)?, &ParsedBound::new(key, to)?)?,
     })
 }
 
@@ -166,6 +171,26 @@ mod tests {
         let at = |a: i32, b: i32, bound: &[RangeBound]| position(&key, &[Datum::Int4(a), Datum::Int4(b)], bound).unwrap();
         assert_eq!(at(1, 9, &[value("1"), value("9")]), Ordering::Equal);
         assert_eq!(at(1, 9, &[value("1"), RangeBound::Max]), Ordering::Less);
+    }
+
+    #[test]
+    fn a_range_conflicts_with_the_lowest_one_that_it_overlaps() {
+        let (column, ranges) = (column(1, "a", DataType::INT4), [(6, 8), (1, 3), (9, 12), (3, 4)]);
+        let bound =
+            |(from, to): (u32, u32)| PartitionBound::Range { from: vec![value(&from.to_string())], to: vec![value(&to.to_string())] };
+        let part = |range: (u32, u32)| Part {
+            relation: range.0,
+            bound: bound(range),
+            rows: PartRows::Numbered(1),
+            checks: vec![],
+            not_null: vec![],
+        };
+        let (collations, classes) = Default::default();
+        let division = Division { by: PartitionBy::Range, key: vec![1], collations, classes, parts: ranges.map(part).into() };
+        for (from, to) in (0..14).flat_map(|from| (from + 1..15).map(move |to| (from, to))) {
+            let expected = ranges.iter().filter(|(start, end)| *start < to && from < *end).map(|(start, _)| *start).min();
+            assert_eq!(conflict(&[&column], &division, &bound((from, to))).unwrap().map(|part| part.relation), expected, "{from} to {to}");
+        }
     }
 
     #[test]

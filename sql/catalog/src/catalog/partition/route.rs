@@ -89,25 +89,26 @@ fn named<'t>(division: &Division, table: &'t TableDescriptor, name: Name<'_>) ->
 }
 
 /// One of several partitions, or of the values that lead to them, in their order.
-struct Choice {
+struct Choice<'t> {
     /// Whether a row is in it.
     within: String,
-    /// Whether a row lies before it.
-    before: String,
-    target: String,
+    target: &'t str,
 }
 
-fn linear(choices: &[Choice], otherwise: &str) -> String {
-    let branches: String = choices.iter().map(|c| format!(" WHEN {} THEN {}", c.within, c.target)).collect();
+fn linear(choices: &[Choice<'_>], otherwise: &str) -> String {
+    let branches: String = choices.iter().flat_map(|choice| [" WHEN ", choice.within.as_str(), " THEN ", choice.target]).collect();
     if branches.is_empty() { otherwise.to_owned() } else { format!("CASE{branches} ELSE {otherwise} END") }
 }
 
-fn halved(choices: &[Choice], otherwise: &str) -> String {
+/// `before` says whether a row lies before the choice at a position. `first`: the position of the first of `choices`.
+fn halved(choices: &[Choice<'_>], first: usize, before: &dyn Fn(usize) -> String, otherwise: &str) -> String {
     if choices.len() <= FEW {
         return linear(choices, otherwise);
     }
     let (left, right) = choices.split_at(choices.len() / 2);
-    format!("CASE WHEN {} THEN {} ELSE {} END", right[0].before, halved(left, otherwise), halved(right, otherwise))
+    let middle = first + left.len();
+    let (left, right) = (halved(left, first, before, otherwise), halved(right, middle, before, otherwise));
+    format!("CASE WHEN {} THEN {left} ELSE {right} END", before(middle))
 }
 
 /// Whether SQL orders the values of a type as keys are ordered.
@@ -172,15 +173,13 @@ fn by_range(key: &[Named<'_>], targets: &[(&Part, String)], otherwise: &str) -> 
         }
     }
     ranges.sort_by(|a, b| a.0.as_ref().zip(b.0.as_ref()).and_then(|(a, b)| a.compare(b, &columns).ok()).unwrap_or(Ordering::Equal));
-    let choices: Vec<Choice> = ranges
-        .into_iter()
-        .map(|(_, from, to, target)| {
-            let both: Vec<String> = [beyond(key, from, '>'), beyond(key, to, '<')].into_iter().flatten().collect();
-            let within = if both.is_empty() { format!("{} IS NOT NULL", key[0].name) } else { both.join(" AND ") };
-            Choice { within, before: beyond(key, from, '<').unwrap_or_else(|| "false".into()), target: target.clone() }
-        })
-        .collect();
-    let chosen = if columns.iter().all(|c| is_plain(c.ty)) { halved(&choices, otherwise) } else { linear(&choices, otherwise) };
+    let within = |from, to| match (beyond(key, from, '>'), beyond(key, to, '<')) {
+        (Some(lower), Some(upper)) => [lower.as_str(), " AND ", upper.as_str()].concat(),
+        (lower, upper) => lower.or(upper).unwrap_or_else(|| format!("{} IS NOT NULL", key[0].name)),
+    };
+    let choices: Vec<Choice<'_>> = ranges.iter().map(|&(_, from, to, target)| Choice { within: within(from, to), target }).collect();
+    let before = |at: usize| beyond(key, ranges[at].1, '<').unwrap_or_else(|| "false".into());
+    let chosen = if columns.iter().all(|c| is_plain(c.ty)) { halved(&choices, 0, &before, otherwise) } else { linear(&choices, otherwise) };
     // NULL in one of several columns leads to no range, whatever the others say.
     let nulls: Vec<String> = key.iter().filter(|k| !k.column.not_null).map(|k| format!("{} IS NULL", k.name)).collect();
     if key.len() == 1 || nulls.is_empty() || choices.is_empty() {
@@ -199,9 +198,7 @@ fn by_list(key: &Named<'_>, targets: &[(&Part, String)], otherwise: &str) -> Str
                 continue;
             };
             let sql = literal(text, key.column.ty);
-            let choice =
-                Choice { within: format!("{} = {sql}", key.name), before: format!("{} < {sql}", key.name), target: target.clone() };
-            choices.push((read(text, key.column).ok(), choice));
+            choices.push((read(text, key.column).ok(), (Choice { within: format!("{} = {sql}", key.name), target }, sql)));
         }
     }
     let sorted = is_plain(key.column.ty) && choices.iter().all(|(value, _)| value.is_some());
@@ -211,8 +208,9 @@ fn by_list(key: &Named<'_>, targets: &[(&Part, String)], otherwise: &str) -> Str
             _ => Ordering::Equal,
         });
     }
-    let choices: Vec<Choice> = choices.into_iter().map(|(_, choice)| choice).collect();
-    let chosen = if sorted { halved(&choices, otherwise) } else { linear(&choices, otherwise) };
+    let (choices, literals): (Vec<Choice<'_>>, Vec<String>) = choices.into_iter().map(|(_, choice)| choice).unzip();
+    let before = |at: usize| format!("{} < {}", key.name, literals[at]);
+    let chosen = if sorted { halved(&choices, 0, &before, otherwise) } else { linear(&choices, otherwise) };
     match null {
         Some(target) => format!("CASE WHEN {} IS NULL THEN {target} ELSE {chosen} END", key.name),
         None => chosen,
@@ -231,12 +229,11 @@ fn by_hash(key: &[Named<'_>], targets: &[(&Part, String)], otherwise: &str) -> S
         .collect();
     let greatest = hashes.iter().map(|(modulus, ..)| *modulus).max().unwrap_or(0);
     if greatest == 0 || greatest > REMAINDERS_MAX || hashes.iter().any(|(_, _, (part, _))| part.division().is_some()) {
-        let choice = |(modulus, remainder, (_, target)): &(i32, i32, &(&Part, String))| Choice {
+        let choices = hashes.iter().map(|(modulus, remainder, (_, target))| Choice {
             within: format!("hash_remainder({modulus}, {names}) = {remainder}"),
-            before: String::new(),
-            target: target.clone(),
-        };
-        return linear(&hashes.iter().map(choice).collect::<Vec<_>>(), otherwise);
+            target,
+        });
+        return linear(&choices.collect::<Vec<_>>(), otherwise);
     }
     // Every modulus divides the greatest, so that its remainder decides.
     let of = |left: i32| {
@@ -253,6 +250,9 @@ fn by_hash(key: &[Named<'_>], targets: &[(&Part, String)], otherwise: &str) -> S
 ///   a > 1 OR (a = 1 AND b >= 9)
 /// ```
 fn beyond(key: &[Named<'_>], bounds: &[RangeBound], sign: char) -> Option<String> {
+    if let ([key], [RangeBound::Value(text)]) = (key, bounds) {
+        return Some([key.name.as_str(), if sign == '>' { " >= " } else { " < " }, &literal(text, key.column.ty)].concat());
+    }
     let mut arms: Vec<String> = vec![];
     let mut equal: Vec<String> = vec![];
     for (at, (key, bound)) in key.iter().zip(bounds).enumerate() {

@@ -142,6 +142,9 @@ impl TypeDescriptor {
 
 impl Described for TypeDescriptor {
     const KIND: Kind = Kind::Type;
+    fn references(&self) -> Vec<Oid> {
+        crate::dependency::of_type(self)
+    }
     fn named(&self) -> Option<(Oid, &str)> {
         None
     }

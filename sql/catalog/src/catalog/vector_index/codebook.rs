@@ -158,7 +158,7 @@ impl Codebook {
     }
 
     /// `point` less the centroid of a list.
-    fn residual(&self, point: &[f32], list: usize) -> Vec<f32> {
+    pub(super) fn residual(&self, point: &[f32], list: usize) -> Vec<f32> {
         let (elements, scale) = (self.elements.get(list * self.dimensions()..).unwrap_or(&[]), self.scales.get(list).map_or(0.0, |s| *s));
         point.iter().zip(elements).map(|(value, element)| value - scale * f32::from(*element)).collect()
     }

@@ -10,6 +10,7 @@
 //! entries. An index without centroids has no entries, and queries read the table.
 
 mod codebook;
+mod rebuilt;
 mod stored;
 mod train;
 

@@ -1,5 +1,7 @@
 //! Chooses the centroids of a vector index by k-means over a bounded random sample.
 
+use std::collections::BTreeMap;
+
 use rand::Rng;
 
 use super::VECTORS_MIN;
@@ -19,6 +21,34 @@ const SAMPLE_BYTES_MAX: usize = 48 << 20;
 const SAMPLE_PER_LIST: usize = 20;
 /// Rounds of k-means at the default `ef_construction`.
 const ITERATIONS: f64 = 4.0;
+
+/// Vectors that are compared with their centroids.
+const DRIFT_POINTS: usize = 2000;
+/// Centroids have drifted when their squared distance from the means of their lists exceeds these shares: of the squared residuals, and of the
+/// vectors' variance. The second one keeps duplicates and few dimensions, whose residuals are tiny, from causing rebuilds.
+const DRIFT_SHARES: (f64, f64) = (0.15, 0.05);
+
+/// The count, the sum and the sum of squares of some vectors.
+#[derive(Default)]
+struct Moments {
+    count: f64,
+    sum: Vec<f64>,
+    squares: f64,
+}
+
+impl Moments {
+    fn add(&mut self, vector: &[f32]) {
+        self.sum.resize(vector.len(), 0.0);
+        self.sum.iter_mut().zip(vector).for_each(|(sum, value)| *sum += f64::from(*value));
+        self.squares += vector.iter().map(|value| f64::from(*value).powi(2)).sum::<f64>();
+        self.count += 1.0;
+    }
+
+    /// An unbiased estimate of the squared length of the mean, times the count. It needs two vectors.
+    fn squared_means(&self) -> f64 {
+        (self.sum.iter().map(|sum| sum * sum).sum::<f64>() - self.squares) / (self.count - 1.0)
+    }
+}
 
 /// A reservoir sample of the vectors of an index, with 8 bits to an element.
 #[derive(Debug)]
@@ -53,7 +83,7 @@ impl Sample {
         self.origin.rows += 1;
         let Some(point) = point.filter(|point| point.len() == self.dimensions) else { return 0 };
         self.origin.vectors += 1;
-        let capacity = (SAMPLE_BYTES_MAX / self.dimensions).min(SAMPLE_PER_LIST * self.lists_max());
+        let capacity = (SAMPLE_BYTES_MAX / self.dimensions).min(DRIFT_POINTS.max(SAMPLE_PER_LIST * self.lists_max()));
         let at = rng.random_range(0..self.origin.vectors) as usize;
         if at >= capacity {
             return 0;
@@ -83,6 +113,29 @@ impl Sample {
             codebook = self.improve(&codebook, iteration)?;
         }
         Ok(codebook)
+    }
+
+    /// Whether the vectors have moved away from the centroids of `codebook`. After training, each centroid is about the mean of its list.
+    ///
+    /// # Errors
+    /// The statement was cancelled.
+    pub fn has_drifted_from(&self, codebook: &Codebook) -> Result<bool> {
+        if self.origin.vectors < VECTORS_MIN / 2 {
+            return Ok(false);
+        }
+        let (mut lists, mut all, mut rounding) = (BTreeMap::<usize, Moments>::new(), Moments::default(), 0.0);
+        for (at, (elements, scale)) in self.points.iter().enumerate().take(DRIFT_POINTS) {
+            cancel::check()?;
+            let widened: Vec<i16> = elements.iter().map(|element| i16::from(*element)).collect();
+            let (list, point) = (codebook.nearest(&widened, *scale), self.point(at));
+            lists.entry(list).or_default().add(&codebook.residual(&point, list));
+            all.add(&point);
+            rounding += self.dimensions as f64 * f64::from(*scale / 2.0).powi(2);
+        }
+        let total = |of: fn(&Moments) -> f64| lists.values().filter(|list| list.count > 1.0).map(of).sum::<f64>();
+        let [shift, residual] = [total(Moments::squared_means), total(|list| list.squares)].map(|sum| sum / total(|list| list.count));
+        let (shift, variance) = (shift - rounding / all.count, (all.squares - all.squared_means()) / all.count);
+        Ok(shift > DRIFT_SHARES.0 * residual && shift > DRIFT_SHARES.1 * variance)
     }
 
     fn point(&self, at: usize) -> Vec<f32> {

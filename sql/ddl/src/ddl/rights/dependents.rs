@@ -13,6 +13,7 @@ use crate::catalog::pinned::{self, Definition};
 use crate::ddl::DdlRun;
 use crate::ddl::remove::dependents;
 use crate::ddl::rename::{names_column, with_column_renamed};
+use crate::dependency::with_partitions;
 use crate::error::{Result, SqlError, SqlState};
 use crate::grammar::walk;
 use crate::rights::Policy;
@@ -47,9 +48,9 @@ fn says(text: &str, name: &str) -> bool {
 }
 
 impl DdlRun<'_> {
-    fn policies_where(&self, wanted: impl Fn(&RelationDescriptor, &Policy) -> bool) -> Vec<Found> {
+    fn policies_where(&self, used: Oid, wanted: impl Fn(&RelationDescriptor, &Policy) -> bool) -> Vec<Found> {
         let mut out = vec![];
-        for relation in self.catalog().relations.values().filter(|r| !r.policies.is_empty()) {
+        for relation in self.relations_using(&with_partitions(self.catalog(), used)) {
             out.extend(relation.policies.iter().filter(|policy| wanted(relation, policy)).map(|policy| (relation.id, policy.name.clone())));
         }
         out
@@ -63,13 +64,13 @@ impl DdlRun<'_> {
 
     /// The policies whose subqueries read a relation, as messages call them. Those of tables in `gone` go anyway.
     pub(in crate::ddl) fn policies_onto(&self, relation: Oid, gone: &[Oid]) -> Vec<String> {
-        let found = self.policies_where(|r, policy| !gone.contains(&r.id) && policy.depends_on.contains(&relation));
+        let found = self.policies_where(relation, |r, policy| !gone.contains(&r.id) && policy.depends_on.contains(&relation));
         found.iter().map(|policy| self.policy_shown(policy)).collect()
     }
 
     /// Drops them.
     pub(in crate::ddl) fn drop_policies_onto(&mut self, relation: Oid, gone: &[Oid]) -> Result<()> {
-        let found = self.policies_where(|r, policy| !gone.contains(&r.id) && policy.depends_on.contains(&relation));
+        let found = self.policies_where(relation, |r, policy| !gone.contains(&r.id) && policy.depends_on.contains(&relation));
         self.drop_policies(&found)
     }
 
@@ -98,7 +99,7 @@ impl DdlRun<'_> {
             };
             conditions(policy).any(|text| (is_own && names(text)) || in_subquery(text))
         };
-        self.policies_where(looks)
+        self.policies_where(id, looks)
     }
 
     /// A policy keeps the type of the columns that it uses.
@@ -171,7 +172,7 @@ impl DdlRun<'_> {
 
     /// Changes the conditions of policies whose subqueries read a relation.
     pub(in crate::ddl) fn adapt_policies(&mut self, id: Oid, adapt: &dyn Fn(&str) -> Result<String>) -> Result<()> {
-        for (table, name) in self.policies_where(|_, policy| policy.depends_on.contains(&id)) {
+        for (table, name) in self.policies_where(id, |_, policy| policy.depends_on.contains(&id)) {
             let mut relation = self.current(table)?;
             for policy in relation.policies.iter_mut().filter(|policy| policy.name == name) {
                 for text in policy.using.iter_mut().chain(&mut policy.check) {

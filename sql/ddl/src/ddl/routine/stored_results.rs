@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use crate::catalog::descriptor::Oid;
 use crate::catalog::routine::{Body, Routine, stored_routines};
 use crate::ddl::DdlRun;
+use crate::dependency::Used;
 use crate::error::{Result, SqlError};
 
 fn computes_alike(old: &Routine, new: &Routine) -> bool {
@@ -40,7 +41,8 @@ impl DdlRun<'_> {
             return Ok(());
         }
         let callers = self.with_callers(new.id);
-        let Some(table) = self.catalog().relations.values().find(|relation| !stored_routines(relation).is_disjoint(&callers)) else {
+        let used: Vec<_> = callers.iter().copied().map(Used::Object).collect();
+        let Some(table) = self.relations_using(&used).find(|relation| !stored_routines(relation).is_disjoint(&callers)) else {
             return Ok(());
         };
         let detail = format!("An index, a generated column or the partition key of table {} uses it.", self.shown(table));
@@ -54,8 +56,8 @@ impl DdlRun<'_> {
         while let Some(called) = pending.pop() {
             let Some(callee) = self.catalog().routine(called) else { continue };
             let calls = |caller: &Routine| caller.called_routines().contains(&called) || may_call_by_name(caller, callee);
-            let callers = self.catalog().all_routines().filter(|caller| calls(caller));
-            pending.extend(callers.map(|caller| caller.id).filter(|id| found.insert(*id)));
+            let callers = self.routines_using(&[Used::Object(called), Used::Name(&callee.name)], calls);
+            pending.extend(callers.iter().map(|caller| caller.id).filter(|id| found.insert(*id)));
         }
         found
     }

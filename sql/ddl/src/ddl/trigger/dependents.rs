@@ -9,6 +9,7 @@ use crate::catalog::pinned::{self, Definition, identifier};
 use crate::catalog::trigger::Trigger;
 use crate::ddl::DdlRun;
 use crate::ddl::remove::dependents;
+use crate::dependency::Used;
 use crate::error::{Result, SqlError, SqlState};
 use crate::grammar::walk;
 
@@ -66,9 +67,7 @@ impl DdlRun<'_> {
     /// Drops the constraint triggers whose FROM names a table that is dropped. The relations in `gone` are dropped anyway.
     pub(in crate::ddl) fn drop_triggers_from(&mut self, table: Oid, gone: &[Oid]) -> Result<()> {
         let staying = self
-            .catalog()
-            .relations
-            .values()
+            .relations_using(&[Used::Object(table)])
             .map(|relation| &**relation)
             .filter(|relation| !relation.triggers.list.is_empty() && !gone.contains(&relation.id));
         let found = self.triggers_where(staying, |trigger| trigger.constraint.as_ref().is_some_and(|own| own.referenced == Some(table)));

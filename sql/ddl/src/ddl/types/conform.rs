@@ -15,6 +15,7 @@ use crate::catalog::types::references;
 use crate::catalog::uses;
 use crate::ddl::names::quote;
 use crate::ddl::{DdlRun, Job};
+use crate::dependency::Used;
 use crate::error::Result;
 use crate::system_catalog::Lookup;
 use crate::types::DataType;
@@ -56,8 +57,7 @@ impl DdlRun<'_> {
         let change = TypeChange { before: seen(before), after: seen(self.catalog_after_rewrite(ty.0)) };
         let mut affected: BTreeSet<DataType> = changed.iter().copied().chain(tables.keys().map(|id| DataType(*id))).collect();
         uses::unnoted(|| {
-            let types = self.catalog().types.values().map(|other| other.ty);
-            affected.extend(types.filter(|other| changed.iter().any(|ty| self.contains(*other, *ty, 0))));
+            affected.extend(changed.iter().flat_map(|ty| self.types_containing(*ty)));
         });
         self.conform_definitions(&change, &affected)?;
         for (id, columns) in tables {
@@ -113,7 +113,7 @@ impl DdlRun<'_> {
             }
         };
         let (relations, types) =
-            uses::unnoted(|| self.with_definitions(self.catalog().relations_using(affected.iter().copied()), &mut rewrite));
+            uses::unnoted(|| self.with_definitions(&affected.iter().map(|ty| Used::Object(ty.0)).collect::<Vec<_>>(), &mut rewrite));
         relations.into_iter().for_each(|relation| self.changes.put_relation(relation));
         types.into_iter().for_each(|ty| self.put_type(ty));
         outcome

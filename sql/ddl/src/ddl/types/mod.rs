@@ -22,6 +22,7 @@ use crate::catalog::advice::OPTIONS_SINCE;
 use crate::catalog::descriptor::*;
 use crate::catalog::store::Descriptor;
 use crate::catalog::types::{TypeDescriptor, TypeKind, TypeOptions};
+use crate::dependency::Used;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::TypeStatement;
 use crate::rights::ObjectKind;
@@ -202,7 +203,7 @@ impl DdlRun<'_> {
     /// Columns of tables that hold values of a type, or contain such values, in order of their tables: table, column, and whether the column is of that very type.
     pub(super) fn columns_with(&self, ty: DataType) -> Vec<(RelationDescriptor, ColumnDescriptor, bool)> {
         let mut out = vec![];
-        for relation in self.relations_around(ty) {
+        for relation in self.catalog().relations_using(self.types_containing(ty)) {
             let Some(table) = relation.table() else { continue };
             for column in table.columns.iter().filter(|c| self.contains(c.ty, ty, 0)) {
                 out.push((relation.as_ref().clone(), column.clone(), self.is_over(column.ty, ty)));
@@ -211,17 +212,15 @@ impl DdlRun<'_> {
         out
     }
 
-    /// The relations that may have a column with values of a type inside, by OID.
-    fn relations_around(&self, ty: DataType) -> Vec<&std::sync::Arc<RelationDescriptor>> {
-        let others = self.catalog().types.values().map(|other| other.ty);
-        let mut types: std::collections::BTreeSet<DataType> = others.filter(|other| self.contains(*other, ty, 0)).chain([ty]).collect();
-        loop {
-            let (relations, known) = (self.catalog().relations_using(types.iter().copied()), types.len());
-            types.extend(relations.iter().map(|relation| DataType(relation.id)).filter(|row| self.contains(*row, ty, 0)));
-            if types.len() == known {
-                return relations;
-            }
+    /// `ty`, and the types and row types that have values of it inside.
+    fn types_containing(&self, ty: DataType) -> std::collections::BTreeSet<DataType> {
+        let (mut found, mut pending) = (std::collections::BTreeSet::from([ty]), vec![ty]);
+        while let Some(inner) = pending.pop() {
+            let used = [Used::Object(inner.0)];
+            let outer = self.types_using(&used).map(|outer| outer.ty).chain(self.relations_using(&used).map(|table| DataType(table.id)));
+            pending.extend(outer.chain(inner.multirange_of()).filter(|outer| self.contains(*outer, ty, 0) && found.insert(*outer)));
         }
+        found
     }
 
     /// Whether a type is the other one or a domain over it.

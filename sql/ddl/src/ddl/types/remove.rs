@@ -21,6 +21,7 @@ use crate::ddl::index::discard;
 use crate::ddl::names::display;
 use crate::ddl::remove::{Dropping, dependents, kind_word, reads};
 use crate::ddl::rename::names_column;
+use crate::dependency::{Used, with_partitions};
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::DataType;
 use crate::types::own::OwnKind;
@@ -40,6 +41,8 @@ enum Part {
     Key(Oid, Oid),
     Policy(Oid, String),
     RowTtl(Oid),
+    /// A table and one of its statistics objects.
+    Statistics(Oid, Oid),
     /// A relation's trigger.
     Trigger(Oid, Oid),
     EventTrigger(Oid),
@@ -64,6 +67,7 @@ impl Part {
             | Part::Key(id, _)
             | Part::Trigger(id, _)
             | Part::RowTtl(id)
+            | Part::Statistics(id, _)
             | Part::Policy(id, _) => Some(*id),
             Part::EventTrigger(_) => None,
             Part::Type(_) | Part::Attribute(..) | Part::DomainCheck(..) | Part::Routine(_) | Part::UserObject(_) | Part::Removed => None,
@@ -239,7 +243,7 @@ impl DdlRun<'_> {
     /// What depends directly on this very type, in order.
     fn users(&self, ty: DataType) -> Vec<Dependent> {
         let on = format!("type {}", self.shown_type(ty));
-        let mut users = self.users_of(&on, Some(ty), &|text| references::mentions(text, ty));
+        let mut users = self.users_of(Used::Object(ty.0), &on, Some(ty), &|text| references::mentions(text, ty));
         users.extend(self.routines_over(&on, ty));
         users.extend(self.user_objects_over(&on, |object| object.types().contains(&ty)));
         users.sort_by_key(|dependent| dependent.order);
@@ -255,22 +259,24 @@ impl DdlRun<'_> {
     fn routines_over(&self, on: &str, ty: DataType) -> Vec<Dependent> {
         let relation = format!("\"@{}\".", ty.0);
         let uses = |routine: &Routine| routine.types().any(|own| own == ty) || routine.definitions().any(|text| text.contains(&relation));
-        self.routines_where(uses).iter().map(|routine| self.routine_dependent(routine, on)).collect()
+        self.routines_using(&[Used::Object(ty.0)], uses).iter().map(|routine| self.routine_dependent(routine, on)).collect()
     }
 
     /// What depends directly on a routine.
     fn callers_of(&self, id: Oid) -> Vec<Dependent> {
         let Some(called) = self.catalog().routine(id) else { return vec![] };
         let on = format!("function {}", self.shown_routine(called));
-        let mut callers = self.users_of(&on, None, &|text| routine::pinned_in(text).any(|pinned| pinned == id));
+        let mut callers = self.users_of(Used::Object(id), &on, None, &|text| routine::pinned_in(text).any(|pinned| pinned == id));
         callers.extend(
-            self.routines_where(|other| other.called_routines().contains(&id)).iter().map(|other| self.routine_dependent(other, &on)),
+            self.routines_using(&[Used::Object(id)], |other| other.called_routines().contains(&id))
+                .iter()
+                .map(|other| self.routine_dependent(other, &on)),
         );
         for trigger in self.catalog().event_triggers(self.database).iter().filter(|trigger| trigger.function == id) {
             let called = format!("event trigger {}", trigger.name);
             callers.push(Dependent { order: (trigger.id, 0, 0), called, on: on.clone(), part: Part::EventTrigger(trigger.id) });
         }
-        callers.extend(self.tables_partitioned_by(&on, &|text| routine::pinned_in(text).any(|pinned| pinned == id)));
+        callers.extend(self.tables_partitioned_by(id, &on, &|text| routine::pinned_in(text).any(|pinned| pinned == id)));
         // What uses the routine through an operator depends on that operator.
         let objects = self.user_objects_over(&on, |object| object.function() == id);
         let through = |object: &Dependent| if let Part::UserObject(id) = object.part { self.users_of_object(id) } else { vec![] };
@@ -282,9 +288,9 @@ impl DdlRun<'_> {
     }
 
     /// The tables whose partition key has an expression that `mentions` selects.
-    fn tables_partitioned_by(&self, on: &str, mentions: &dyn Fn(&str) -> bool) -> Vec<Dependent> {
+    fn tables_partitioned_by(&self, used: Oid, on: &str, mentions: &dyn Fn(&str) -> bool) -> Vec<Dependent> {
         let is_key = |column: &ColumnDescriptor| column.partition_key && column.generated.as_deref().is_some_and(mentions);
-        let partitioned = self.catalog().relations.values().filter(|relation| relation.partitioned.is_some());
+        let partitioned = self.relations_using(&[Used::Object(used)]).filter(|relation| relation.partitioned.is_some());
         let found = partitioned.filter(|relation| relation.table().is_some_and(|table| table.columns.iter().any(is_key)));
         found
             .map(|r| Dependent {
@@ -300,7 +306,7 @@ impl DdlRun<'_> {
     fn routines_reading(&self, table: &RelationDescriptor, column: &ColumnDescriptor) -> Vec<Dependent> {
         let on = format!("column {} of table {}", column.name, self.shown(table));
         let reads = |text: &String| pinned::uses_column(self.catalog(), Definition::Query, text, table.id, column.id);
-        let bodies = self.routines_where(|routine| routine.definitions().any(reads));
+        let bodies = self.routines_using(&with_partitions(self.catalog(), table.id), |routine| routine.definitions().any(reads));
         bodies.iter().map(|routine| self.routine_dependent(routine, &on)).collect()
     }
 
@@ -337,13 +343,16 @@ impl DdlRun<'_> {
     }
 
     /// What has the type `ty`, or a definition that `mentions` the object. Messages call that object `on`.
-    fn users_of(&self, on: &str, ty: Option<DataType>, mentions: &dyn Fn(&str) -> bool) -> Vec<Dependent> {
+    fn users_of(&self, used: Used<'_>, on: &str, ty: Option<DataType>, mentions: &dyn Fn(&str) -> bool) -> Vec<Dependent> {
         let mut out = vec![];
         let mut add = |order, called: String, part| out.push(Dependent { order, called, on: on.to_owned(), part });
-        for relation in self.catalog().relations.values().filter(|r| r.database == self.database) {
+        for relation in self.relations_using(&[used]) {
             let (id, shown) = (relation.id, || self.shown(relation));
             for policy in relation.policies.iter().filter(|policy| policy.using.iter().chain(&policy.check).any(|text| mentions(text))) {
                 add((policy.id, 0, 0), format!("policy {} on table {}", policy.name, shown()), Part::Policy(id, policy.name.clone()));
+            }
+            for object in relation.statistics.iter().filter(|object| object.expressions.iter().any(|text| mentions(text))) {
+                add((object.id, 0, 0), format!("statistics object {}", object.name), Part::Statistics(id, object.id));
             }
             if crate::ttl_expression::pinned(relation).is_some_and(mentions) {
                 add((id, 4, 0), format!("row TTL of table {}", shown()), Part::RowTtl(id));
@@ -411,11 +420,11 @@ impl DdlRun<'_> {
                 RelationKind::Sequence(_) => {}
             }
         }
-        for routine in self.routines_where(|routine| routine.definitions().any(|text| mentions(text))) {
+        for routine in self.routines_using(&[used], |routine| routine.definitions().any(|text| mentions(text))) {
             let Dependent { order, called, part, .. } = self.routine_dependent(&routine, on);
             add(order, called, part);
         }
-        for other in self.catalog().types.values().filter(|other| other.database == self.database) {
+        for other in self.types_using(&[used]) {
             let (number, called) = (other.ty.number(), || format!("type {}", self.shown_type(other.ty)));
             match &other.kind {
                 TypeKind::Domain(domain) if Some(domain.base) == ty || domain.default.as_deref().is_some_and(mentions) => {
@@ -471,6 +480,10 @@ impl DdlRun<'_> {
             Part::Column(table, name) => {
                 self.refuse_region_column(table, &name)?;
                 self.orphans.push((table, name));
+                Ok(())
+            }
+            Part::Statistics(table, id) => {
+                self.drop_statistics_object(table, id);
                 Ok(())
             }
             Part::RowTtl(table) => {
@@ -552,14 +565,15 @@ impl DdlRun<'_> {
     pub(in crate::ddl) fn drop_constant_users(&mut self, oid: Oid, on: &str, drop: &Dropping<'_>, removed: Vec<String>) -> Result<()> {
         let constant = references::relation_constant(oid);
         let removed = removed.into_iter().map(|called| Dependent { order: (0, 0, 0), called, on: on.to_owned(), part: Part::Removed });
-        let mut found = self.with_indirect_users(self.users_of(on, None, &|text| text.contains(&constant)), drop.gone);
+        let mut found = self.with_indirect_users(self.users_of(Used::Object(oid), on, None, &|text| text.contains(&constant)), drop.gone);
         found.splice(0..0, removed);
         self.drop_dependents(drop.what, found, drop.cascade)
     }
 
     /// Drops the definitions that select an attribute of a composite type, or refuses to.
     pub(super) fn drop_field_users(&mut self, ty: DataType, number: u32, on: &str, cascade: bool) -> Result<()> {
-        let found = self.with_indirect_users(self.users_of(on, None, &|text| references::mentions_field(text, ty, number)), &[]);
+        let found = self
+            .with_indirect_users(self.users_of(Used::Object(ty.0), on, None, &|text| references::mentions_field(text, ty, number)), &[]);
         self.drop_dependents(on, found, cascade)
     }
 

@@ -10,6 +10,7 @@ use crate::catalog::routine::{Body, Routine, pinned_in};
 use crate::catalog::user_objects::{ObjectBody, UserObject};
 use crate::ddl::DdlRun;
 use crate::ddl::names::display;
+use crate::dependency::Used;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{Attribute, AttributeValue, MappingChange};
 use crate::functions::token_dictionaries;
@@ -192,9 +193,11 @@ impl DdlRun<'_> {
             Body::Source(text) => objects.iter().any(|object| text.to_lowercase().contains(&object.name.to_lowercase())),
             _ => routine.definitions().any(|text| objects.iter().any(|object| object.is_used_in(text))),
         };
-        let routines: Vec<Oid> = self.routines_where(names).iter().flat_map(|routine| self.with_callers(routine.id)).collect();
+        let mut used: Vec<_> = objects.iter().flat_map(|object| [Used::Object(object.id), Used::Name(&object.name)]).collect();
+        let routines: Vec<Oid> = self.routines_using(&used, names).iter().flat_map(|routine| self.with_callers(routine.id)).collect();
         let uses = |text: &String| objects.iter().any(|object| object.is_used_in(text)) || pinned_in(text).any(|id| routines.contains(&id));
-        let Some(table) = self.catalog().relations.values().find(|relation| key_expressions(relation).any(uses)) else { return Ok(()) };
+        used.extend(routines.iter().copied().map(Used::Object));
+        let Some(table) = self.relations_using(&used).find(|relation| key_expressions(relation).any(uses)) else { return Ok(()) };
         let error = SqlError::unsupported(format!("a change of {}, whose results are stored,", self.shown_user_object(changed)));
         let detail = format!("An index or the partition key of table {} uses it.", self.shown(table));
         Err(error.detail(detail).hint("Drop the index, make the change, and create the index again."))

@@ -12,13 +12,13 @@
 //! commits: they are locked, or validated.
 
 mod centroids;
+mod online;
 pub mod sorted;
 
 use std::borrow::Cow;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::future::try_join_all;
 use meridian_clock::thresholds::{BACKFILL_ROWS, INVERTED_BACKFILL_ROWS};
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
@@ -26,6 +26,7 @@ use meridian_txn::api::{Columns, Expect, Get, Got, LockStrength, LockWait, Locki
 use rustc_hash::FxHashSet;
 
 pub use self::centroids::train_codebook;
+pub use self::online::{FillState, fill, resume_fill};
 use self::sorted::{EntrySorter, SortedEntries};
 use super::context::{ExecContext, kv_error, table_of};
 use super::dml::describe::key_text;
@@ -41,9 +42,8 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::plan::node::{Derived, Extent, Node, OutputColumn, Plan, RowChecks, RowLock, Scan, within_partitions};
 use crate::types::Datum;
 
-/// Bytes of entries that are written in one step, and how many steps are under way at a time.
+/// Bytes of entries that are written in one step.
 const PORTION_BYTES: usize = 512 << 10;
-const PORTIONS: usize = 3;
 
 /// Rows that are indexed under locks, in one transaction.
 #[derive(Clone, Debug)]
@@ -104,8 +104,15 @@ impl<'t> Filling<'t> {
         self.writer.with_expressions(row, checks, cx).map(Some)
     }
 
-    /// The entries of all rows. `checks`: the table's bound expressions, the predicate of a partial index and expressions in keys among them.
-    async fn entries(&self, checks: &RowChecks, lock: Option<LockStrength>, cx: &mut ExecContext<'_>) -> Result<SortedEntries> {
+    /// Gives `sorter` the entries of all rows. `checks`: the table's bound expressions, the predicate of a partial index and expressions in keys among them.
+    /// `count_rows` gets the size of each batch.
+    async fn entries(
+        &self,
+        checks: &RowChecks,
+        lock: Option<LockStrength>,
+        (sorter, count_rows): (&mut EntrySorter, &mut (dyn FnMut(usize) + Send)),
+        cx: &mut ExecContext<'_>,
+    ) -> Result<()> {
         let layout = self.layout();
         let predicate = checks.predicates.iter().find(|(id, _)| *id == layout.id).map(|(_, predicate)| predicate);
         let computed = self.table.columns.iter().any(|c| c.index_expression && layout.holds(c.id));
@@ -115,9 +122,10 @@ impl<'t> Filling<'t> {
         let columns = wanted.iter().map(|at| self.table.columns[*at].id).collect();
         let plan = rows_of(&self.writer.relation, columns, lock)?;
         let Node::Scan(scan) = &plan.node else { return Err(SqlError::internal("no scan")) };
-        let (mut operator, mut sorter) = (ScanOperator::new(scan), EntrySorter::new(layout.common_prefix().len(), cx));
+        let mut operator = ScanOperator::new(scan);
         let mut row = vec![Datum::Null; self.table.columns.len()];
         while let Some(batch) = operator.next(&plan, cx).await? {
+            count_rows(batch.len);
             for read in batch.rows() {
                 wanted.iter().zip(read).for_each(|(at, datum)| row[*at] = datum.clone());
                 let row = if all { self.indexed_row(&row, checks, calls, cx).await? } else { Some(Cow::Borrowed(&row[..])) };
@@ -141,7 +149,7 @@ impl<'t> Filling<'t> {
                 }
             }
         }
-        sorter.finish()
+        Ok(())
     }
 
     /// The next entries, as many as are written in one step; none at the end. `last`: the key before them. `23505` if two rows share a unique key.
@@ -212,41 +220,6 @@ fn rows_of(relation: &Arc<RelationDescriptor>, columns: Vec<u32>, lock: Option<L
     Ok(Plan { node: Node::Scan(Box::new(scan)), columns: output, rows: 0.0, cost: 0.0, guarantees: None })
 }
 
-/// Writes the entries of all rows into an index that everybody maintains and nobody reads yet. The caller's transaction only reads: its snapshot must be from after the moment
-/// since which that is so. Answers the rows whose entries somebody else has to do with: they are to be looked at anew.
-pub async fn fill(table: &Arc<RelationDescriptor>, index: u32, checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<Vec<Key>> {
-    cx.cancel.enter().await;
-    let (filling, since, kv) = (Filling::new(table, index)?, cx.txn.read_timestamp(), cx.kv.clone());
-    let mut entries = filling.entries(checks, None, cx).await?;
-    let (mut last, mut anew) = (Key::new(), Vec::new());
-    loop {
-        cx.cancel.go_on().await?;
-        let mut portions = Vec::with_capacity(PORTIONS);
-        for _ in 0..PORTIONS {
-            portions.push(filling.portion(&mut entries, &mut last, cx)?);
-        }
-        let mut writing = Vec::with_capacity(PORTIONS);
-        for portion in &portions {
-            writing.push(kv.fill(since, portion));
-        }
-        let left_out = cx.cancel.run(try_join_all(writing)).await?.map_err(kv_error)?;
-        // The key of any other index has that of its row in it.
-        if filling.layout().unique {
-            for (portion, places) in portions.iter().zip(left_out) {
-                for place in places {
-                    anew.push(filling.row_of(&portion[place])?);
-                }
-            }
-        }
-        if portions.last().is_none_or(Vec::is_empty) {
-            break;
-        }
-    }
-    // What was written after the snapshot was there to be found, if it can still be read.
-    cx.get(vec![Get { key: table_span(table)?.start, columns: Columns::Existence, lock: None }]).await?;
-    Ok(anew)
-}
-
 /// Writes the entries of all rows into an index that only the caller's transaction knows. `lock`: the rows are locked, so that others wait; else the transaction fails if any has
 /// changed when it commits. `keep`: it may read the index itself.
 pub async fn fill_inside(
@@ -258,7 +231,9 @@ pub async fn fill_inside(
     cx: &mut ExecContext<'_>,
 ) -> Result<()> {
     let filling = Filling::new(table, index)?;
-    let mut entries = filling.entries(checks, lock.then_some(LockStrength::Share), cx).await?;
+    let mut sorter = EntrySorter::new(filling.layout().common_prefix().len(), cx);
+    filling.entries(checks, lock.then_some(LockStrength::Share), (&mut sorter, &mut |_| {}), cx).await?;
+    let mut entries = sorter.finish()?;
     let (span, mut last) = (Span::prefix(filling.layout().common_prefix().to_vec()), Key::new());
     let mut portion = filling.portion(&mut entries, &mut last, cx)?;
     let mut next = filling.portion(&mut entries, &mut last, cx)?;

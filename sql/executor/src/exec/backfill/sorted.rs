@@ -45,6 +45,11 @@ pub struct EntrySorter {
     runs: Vec<SpillReader>,
     reservation: Reservation,
     area: SpillArea,
+    /// Entries below this key are dropped.
+    pub(super) from: Key,
+    /// The entries that were added, and those of them that were dropped.
+    pub(super) added: u64,
+    pub(super) dropped: u64,
 }
 
 impl EntrySorter {
@@ -55,13 +60,29 @@ impl EntrySorter {
 
     /// The same outside of a statement.
     pub fn with_memory(prefix: usize, reservation: Reservation, area: SpillArea) -> Self {
-        EntrySorter { prefix, bytes: Vec::new(), places: Vec::new(), runs: Vec::new(), reservation, area }
+        EntrySorter {
+            prefix,
+            bytes: Vec::new(),
+            places: Vec::new(),
+            runs: Vec::new(),
+            reservation,
+            area,
+            from: Key::new(),
+            added: 0,
+            dropped: 0,
+        }
     }
 
     /// Adds an entry. `write` appends the key, and answers where it ends after having appended the value.
     pub fn push(&mut self, write: impl FnOnce(&mut Vec<u8>) -> Result<usize>) -> Result<()> {
         let start = self.bytes.len();
         let key_end = write(&mut self.bytes)?;
+        self.added += 1;
+        if !self.from.is_empty() && self.bytes[start..key_end] < self.from[..] {
+            self.dropped += 1;
+            self.bytes.truncate(start);
+            return Ok(());
+        }
         let end = self.bytes.len();
         let head = self.bytes.get(start + self.prefix..key_end).map_or(0, head);
         self.places.push(Place { head, start: start as u32, key_end: key_end as u32, end: end as u32 });

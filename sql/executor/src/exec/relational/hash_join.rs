@@ -15,7 +15,7 @@ use super::basic::mismatch;
 use super::column_join::{Built, ColumnJoin, Join, Read};
 use super::partition::{LEVELS_MAX, Partitions};
 use super::split_join::SplitJoin;
-use super::system_scan::{plain_column, reads_system_column};
+use super::system_scan::{plain_column, reads_system_column, selects_schemas};
 use crate::error::Result;
 use crate::exec::batch::RowBatch;
 use crate::exec::columns::matches::Order;
@@ -199,6 +199,11 @@ impl HashJoin {
         let Some((at, column)) = told.filter(|_| shape.kind != JoinKind::Full && shape.left.rows <= shape.right.rows) else {
             return Ok(());
         };
+        // Many schemas may have a table of one name, so a schema that is named goes first.
+        let narrows_left = matches!(shape.kind, JoinKind::Inner | JoinKind::Semi) && system_key(shape.left, &shape.left_keys).is_some();
+        if narrows_left && shape.right.rows <= shape.left.rows && selects_schemas(shape.right) {
+            return Ok(());
+        }
         let suspends = walk::suspends(shape.left_keys[at]);
         let mut values = Vec::new();
         while let Some(batch) = self.left.next(shape.left, cx).await? {

@@ -21,6 +21,7 @@ pub mod nested_loop;
 pub mod partition;
 pub mod presorted;
 pub mod ranks;
+pub(super) mod rerank;
 pub(super) mod row_by_row;
 pub mod running;
 pub mod set_op;

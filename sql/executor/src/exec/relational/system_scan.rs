@@ -98,6 +98,11 @@ pub fn reads_system_column(plan: &Plan, column: usize) -> bool {
     }
 }
 
+/// Whether a plan reads only those rows of `pg_namespace` that have given names or OIDs.
+pub(super) fn selects_schemas(plan: &Plan) -> bool {
+    matches!(&plan.node, Node::SystemScan { table: "pg_namespace", filter: Some(filter), .. } if comparison(filter).is_some())
+}
+
 /// The input column that an expression is, casts that keep names and identifiers what they are aside.
 pub fn plain_column(expr: &Expr) -> Option<usize> {
     match expr {

@@ -15,6 +15,7 @@
 
 pub mod bound;
 mod buckets;
+mod distance_threshold;
 pub(super) mod far_locks;
 pub mod layout;
 pub(super) mod locked;
@@ -819,6 +820,9 @@ impl Columnar for ScanOperator {
             }
             if self.filter_suspends {
                 self.waiting.keep_rest(&mut batch, cx);
+            }
+            if let Some(nearest) = &mut state.nearest {
+                Box::pin(nearest.threshold.observe(scan, &batch, cx)).await?;
             }
             if let (Some(filter), true) = (state.unanswered.as_ref().or(scan.filter.as_ref()), state.filter_here) {
                 subquery::filter(filter, self.filter_suspends && with_values.is_none(), &mut batch, cx).await?;

@@ -4,7 +4,8 @@
 //!   centroids by distance ──▶ the entries of the first lists ──▶ estimated distances in a heap ──▶ the best rows are fetched
 //! ```
 //! The scan goes on for as long as its consumer wants rows, and reads further lists as it does. So a filter or a join above it costs time, not
-//! rows. A sort above puts the first rows in their exact order.
+//! rows. A sort above puts the first rows in their exact order. The scan's order does not depend on how many rows are wanted, so all pages of a
+//! query see the same candidates.
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::{BinaryHeap, VecDeque};
@@ -15,6 +16,7 @@ use meridian_storage::key::{Key, Span};
 use meridian_storage::mvcc::Direction;
 use meridian_txn::api::Columns;
 
+use super::distance_threshold::Threshold;
 use super::layout::{IndexLayout, index_of};
 use super::ranges::Stretch;
 use crate::catalog::vector_index::{Codebook, Metric};
@@ -87,6 +89,9 @@ pub(super) struct Nearest {
     /// Rows of the first batch, and rows so far.
     first_batch: usize,
     yielded: usize,
+    /// Rows that are chosen, and not wanted yet.
+    chosen: VecDeque<Stretch>,
+    pub threshold: Threshold,
     waiting: BinaryHeap<Reverse<Candidate>>,
     keys: Vec<u8>,
     memory: Reservation,
@@ -104,7 +109,6 @@ impl Nearest {
         let layout = IndexLayout::new(table, index)?;
         let mut partitions = super::terms::partition_prefixes(scan, &layout, cx).await?;
         partitions.iter_mut().for_each(|prefix| layout.terms.iter().for_each(|key| key.put_prefix(&[], prefix)));
-        let wanted = usize::try_from(cx.pace.wanted).unwrap_or(usize::MAX);
         let lists = codebook.lists_by_distance(&query, metric);
         let mut places = vec![0; lists.len()];
         lists.iter().zip(0..).for_each(|(list, place)| places[usize::from(*list)] = place);
@@ -112,7 +116,9 @@ impl Nearest {
             lists,
             places,
             probes: probes(index, &cx.session),
-            first_batch: wanted.clamp(1, candidates_min(&cx.session)),
+            first_batch: candidates_min(&cx.session),
+            chosen: VecDeque::new(),
+            threshold: Threshold::default(),
             primary: IndexLayout::new(table, &table.primary)?,
             memory: cx.memory.reservation(),
             codebook,
@@ -129,7 +135,23 @@ impl Nearest {
 
     /// The next rows, as points of the primary index; none at the end.
     pub async fn next(&mut self, cx: &mut ExecContext<'_>) -> Result<Vec<Stretch>> {
-        let count = usize::try_from(cx.pace.wanted).unwrap_or(usize::MAX).max(self.yielded / 2).clamp(1, BATCH_MAX);
+        if self.threshold.is_passed() {
+            return Ok(Vec::new());
+        }
+        let count = usize::try_from(cx.pace.wanted).unwrap_or(usize::MAX).max((self.yielded - self.chosen.len()) / 2).clamp(1, BATCH_MAX);
+        while self.chosen.len() < count {
+            let more = self.choose(cx).await?;
+            if more.is_empty() {
+                break;
+            }
+            self.chosen.extend(more);
+        }
+        Ok(self.chosen.drain(..count.min(self.chosen.len())).collect())
+    }
+
+    /// Widens the search by one step, and takes its best rows.
+    async fn choose(&mut self, cx: &mut ExecContext<'_>) -> Result<Vec<Stretch>> {
+        let count = (self.yielded / 2).clamp(self.first_batch, BATCH_MAX);
         // The neighborhood of the first n rows reaches into a number of lists that grows about as √n.
         let widening = ((self.yielded + count) as f64 / self.first_batch as f64).sqrt();
         let mut lists = ((self.probes as f64 * widening) as usize).max(self.probes);

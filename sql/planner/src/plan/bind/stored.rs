@@ -90,7 +90,7 @@ pub fn stored_text(
     purpose: Purpose,
     expected: Option<Named<'_>>,
 ) -> Result<String> {
-    let text = rewritten_text(cx, expr, columns, purpose, expected)?;
+    let text = recorded_text(cx, expr, columns, purpose, expected, Manner::Recorded)?;
     if let Some(message) = purpose.immutability_error() {
         let computed = bind_ast(cx, &Source::new(""), expr, columns, purpose, None)?;
         let is_call = |e: &Expr| matches!(e, Expr::ExecutorCall { function, .. } if crate::plan::routine::is_routine(function.0));
@@ -118,13 +118,24 @@ pub fn rewritten_text(
     purpose: Purpose,
     expected: Option<Named<'_>>,
 ) -> Result<String> {
-    let (bound, recording) = match (bind_scalar(cx, &Source::new(""), expr, columns, purpose, expected, Manner::Recorded), expected) {
+    recorded_text(cx, expr, columns, purpose, expected, Manner::Migrated)
+}
+
+fn recorded_text(
+    cx: &PlanContext<'_>,
+    expr: &ast::Expr,
+    columns: &[Named<'_>],
+    purpose: Purpose,
+    expected: Option<Named<'_>>,
+    manner: Manner,
+) -> Result<String> {
+    let (bound, recording) = match (bind_scalar(cx, &Source::new(""), expr, columns, purpose, expected, manner), expected) {
         // A user's cast that assigns the value to its column is stored as a written cast.
         (Err(error), Some((_, ty, _))) if error.message.contains(super::user_objects::UNPINNED) => {
             let data_type = ast::DataType::Custom(ObjectName::from(vec![references::type_reference(ty)]), vec![]);
             let value = Box::new(ast::Expr::Nested(Box::new(expr.clone_tree())));
             let cast = ast::Expr::Cast { kind: ast::CastKind::DoubleColon, expr: value, data_type, format: None };
-            return rewritten_text(cx, &cast, columns, purpose, expected);
+            return recorded_text(cx, &cast, columns, purpose, expected, manner);
         }
         (outcome, _) => outcome?,
     };
@@ -218,6 +229,8 @@ pub(super) enum Manner {
     Recorded,
     /// The catalog's.
     Stored,
+    /// The catalog's, about to be stored again. Functions and operators that users have created since must not capture its names.
+    Migrated,
     /// A user's or the catalog's, bound only to see what its functions are declared as.
     NotInlined,
 }
@@ -236,8 +249,8 @@ pub(super) fn bind_scalar(
     let mut binder = Binder::new(cx, source, &mut params);
     binder.options.explicit_collations = true;
     binder.options.is_persistent = purpose.immutability_error().is_some();
-    binder.recording = (manner == Manner::Recorded).then(Box::default);
-    binder.finds_routines = manner != Manner::Stored;
+    binder.recording = matches!(manner, Manner::Recorded | Manner::Migrated).then(Box::default);
+    binder.finds_routines = !matches!(manner, Manner::Stored | Manner::Migrated);
     if manner == Manner::NotInlined {
         binder.inlinings_left = 0;
     }

@@ -47,7 +47,7 @@ pub fn probes(index: &IndexDescriptor, session: &SessionView) -> usize {
 }
 
 /// The rows whose exact distance is computed if `wanted` are returned. The margin covers the error of the index's estimates.
-fn candidates(wanted: i64, session: &SessionView) -> i64 {
+pub fn candidates(wanted: i64, session: &SessionView) -> i64 {
     wanted.saturating_mul(2).max(candidates_min(session) as i64)
 }
 
@@ -66,6 +66,12 @@ static CANDIDATES: FunctionDef = FunctionDef {
         Ok(wanted.map_or(Datum::Null, |wanted| Datum::Int8(candidates(wanted, cx.session))))
     }),
 };
+
+/// The LIMIT and the OFFSET of a query, if `plan` yields the candidates of its search.
+pub fn page_of(plan: &Plan) -> Option<(&Expr, &Expr)> {
+    let Node::Limit { limit: Some(Expr::Call { function, args, .. }), .. } = &plan.node else { return None };
+    args.first().zip(args.last()).filter(|_| std::ptr::eq(function.0, &raw const CANDIDATES))
+}
 
 /// A read of a table by distance that the tree which is being lowered must begin with.
 pub(super) struct Nearest {
@@ -129,8 +135,9 @@ impl Lowerer<'_> {
         let lowered = self.lower(input, &inner, &[], Some(goal));
         self.nearest = outer;
         let Some(phys) = Some(lowered?).filter(|phys| is_by_distance(&phys.plan) && phys.plan.cost < exact_cost) else { return Ok(None) };
-        let args = vec![count.0.clone(), count.1.cloned().unwrap_or(Expr::Const { value: Datum::Int8(0), ty: DataType::INT8 })];
-        let limit = Some(self.expr(&Expr::Call { function: FunctionRef(&CANDIDATES), args, ty: DataType::INT8 }, &[])?);
+        let args = [count.0.clone(), count.1.cloned().unwrap_or(Expr::Const { value: Datum::Int8(0), ty: DataType::INT8 })];
+        let args = args.iter().map(|arg| self.expr(arg, &[])).collect::<Result<_>>()?;
+        let limit = Some(Expr::Call { function: FunctionRef(&CANDIDATES), args, ty: DataType::INT8 });
         let (rows, cost) = (phys.plan.rows.min(goal), phys.plan.cost);
         let plan = self.plan(Node::Limit { input: Box::new(phys.plan), limit, offset: None, with_ties: None }, &phys.layout, rows, cost);
         self.sorted(Phys { plan, layout: phys.layout, order: Vec::new() }, keys, None).map(Some)

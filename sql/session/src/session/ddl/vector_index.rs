@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use meridian_sql_ddl::CodebookChange;
+use meridian_sql_jobs::Run;
 use meridian_txn::api::{KvError, LockMode, LockWait, Queueing, SessionId};
 
-use super::{Change, Job, Step};
+use super::{Change, Job, Step, index_job};
 use crate::catalog::descriptor::{IndexDescriptor, Oid};
 use crate::catalog::object_locks;
 use crate::catalog::snapshot::CatalogSnapshot;
@@ -19,8 +20,7 @@ use crate::session::transaction::BeginOptions;
 use crate::session::upkeep::present_catalog;
 
 fn find_index(catalog: &CatalogSnapshot, table: Oid, is_wanted: impl Fn(&IndexDescriptor) -> bool) -> Result<IndexDescriptor> {
-    let found = catalog.relations.get(&table).and_then(|relation| relation.table()?.indexes.iter().find(|index| is_wanted(index)));
-    found.cloned().ok_or_else(|| SqlError::internal("the index vanished"))
+    index_job::find_index(catalog, table, is_wanted).cloned().ok_or_else(|| SqlError::internal("the index vanished"))
 }
 
 impl Session {
@@ -46,31 +46,30 @@ impl Session {
         Ok(find_index(&*present_catalog(&self.db).await?, table, |own| own.oid == index.oid)?.id)
     }
 
-    /// Rebuilds a vector index with new centroids beside readers and writers, if its table has outgrown the old ones and no other node does so.
-    pub(in crate::session) async fn retrain(&mut self, table: Oid, index: Oid) -> Result<()> {
-        let mut claim = self.db.kv.object_locks(SessionId(self.pid));
-        match claim.acquire(&[object_locks::on_relation(index, LockMode::Exclusive)], LockWait::NoWait, Queueing::Fair).await {
-            Err(KvError::LockNotAvailable { .. }) => return Ok(()),
-            other => other?,
-        };
-        let mut build_locks = self.lock_for_build(&[Job::Backfill { table, index: 0 }]).await?;
+    /// Rebuilds the job's index with new centroids beside readers and writers, unless it has been rebuilt since it had the number `outdated`.
+    pub(super) async fn retrain(&mut self, run: &Run, table: Oid, outdated: u32) -> Result<()> {
+        let (index, mut claim) = (run.job.spec.oid(), self.db.kv.object_locks(SessionId(self.pid)));
+        if !run.is_exclusive() {
+            match claim.acquire(&[object_locks::on_relation(index, LockMode::Exclusive)], LockWait::NoWait, Queueing::Fair).await {
+                Err(KvError::LockNotAvailable { .. }) => return Ok(()),
+                other => other?,
+            };
+        }
+        let _locks = self.lock_for_build(&[Job::Backfill { table, index: 0 }]).await?;
         let catalog = present_catalog(&self.db).await?;
         let Ok(original) = find_index(&catalog, table, |own| own.oid == index) else { return Ok(()) };
-        if catalog.relations.get(&table).and_then(|relation| catalog.outgrown_codebook(relation, &original)).is_none() {
-            return Ok(());
+        if find_index(&catalog, table, |own| own.replaces(&original)).is_err() {
+            if original.id != outdated {
+                return Ok(());
+            }
+            run.set_progress("training centroids", 0, 0);
+            let Some(codebook) = self.train_beside(table, original.id).await? else { return Ok(()) };
+            self.in_own_transaction(&Step::Codebook(table, CodebookChange::AddCopy(index, codebook))).await?;
         }
-        let Some(codebook) = self.train_beside(table, original.id).await? else { return Ok(()) };
-        self.in_own_transaction(&Step::Codebook(table, CodebookChange::AddCopy(index, codebook))).await?;
         let copy = find_index(&*present_catalog(&self.db).await?, table, |own| own.replaces(&original))?.id;
         let _progress = self.show_index_build(table, copy);
-        let swapped = async {
-            self.fill_entries(table, copy).await?;
-            self.in_own_transaction(&Step::Codebook(table, CodebookChange::Swap(index))).await
-        };
-        match swapped.await {
-            Ok(_) => Ok(()),
-            Err(error) => self.remove_after_failure(table, copy, &mut build_locks).await.and(Err(error)),
-        }
+        self.fill_entries(table, copy, Some(run)).await?;
+        self.in_own_transaction(&Step::Codebook(table, CodebookChange::Swap(index))).await.map(drop)
     }
 
     /// Trains on a snapshot of the present, in a transaction of its own.

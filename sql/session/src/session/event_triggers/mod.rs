@@ -13,7 +13,7 @@ use futures::future::BoxFuture;
 
 use super::Session;
 use super::block::on_enough_stack;
-use crate::catalog::descriptor::Oid;
+use crate::catalog::descriptor::{IndexDescriptor, Oid};
 use crate::catalog::event_trigger::DdlEvent;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::ddl::{Job, NamedObjects, command_tag};
@@ -177,6 +177,24 @@ impl Session {
         }
         self.lookup(&after);
         Ok(())
+    }
+
+    /// The command of an index build that another session began. `None`: the database has no event triggers.
+    pub(super) fn resumed_create_index(
+        &mut self,
+        catalog: &Arc<CatalogSnapshot>,
+        table: Oid,
+        index: &IndexDescriptor,
+    ) -> Option<WatchedCommand> {
+        const TAG: &str = "CREATE INDEX";
+        catalog.event_triggers(self.database).first()?;
+        let holder = catalog.relations.get(&index.only.as_ref().map_or(table, |only| only.relation))?;
+        let oid = holder.partition.as_ref().and_then(|of| of.indexes.get(&index.oid)).map_or(index.oid, |own| own.oid);
+        self.lookup(catalog);
+        let objects = self.db.system.objects(&[holder.id].into(), catalog, &self.env.view);
+        let created = objects.values().filter(|object| object.kind == "index" && object.address.1 == oid);
+        let facts = EventFacts { commands: created.map(|object| object.command_row(TAG)).collect(), ..EventFacts::default() };
+        Some(WatchedCommand { tag: TAG.into(), retries: true, has_started: true, before: None, named: NamedObjects::default(), facts })
     }
 
     /// Fires `sql_drop` and `ddl_command_end`.

@@ -19,6 +19,10 @@ pub(super) enum Request {
     Run(Box<Call>),
     /// The gateway still waits. Answered with the `Option<Notices>` after the first `delivered`. `None`: the call does not run there.
     Poll { id: CallId, delivered: usize, signal: Option<Signal> },
+    /// From the scheduler of jobs, since cluster version 10. Answered with a `Vec<JobId>`.
+    Jobs(meridian_sql_jobs::Assignment),
+    /// For the node's backups, since cluster version 10. They define the answer.
+    Backup(bytes::Bytes),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

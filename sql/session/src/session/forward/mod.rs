@@ -15,8 +15,10 @@
 //! **(D1) A call takes effect at most once.** After a lost answer it runs again only if its proxy was told to decline every write. Otherwise the client gets
 //! `40003`.
 
+mod backups;
 mod duplicates;
 mod exchange;
+mod job_peers;
 mod message;
 mod output;
 mod pauses;
@@ -29,6 +31,8 @@ use futures::future::BoxFuture;
 use meridian_clock::controls::{self, Control};
 use meridian_txn::api::{CallFailure, FORWARDED_CALLS, NodeId};
 
+pub use self::backups::Backups;
+pub(super) use self::job_peers::JobPeers;
 use self::message::{Call, CallId, Outcome, Parameters, SessionState, Value};
 use self::output::ClientOutput;
 pub(super) use self::pauses::Pauses;
@@ -102,7 +106,8 @@ impl Session {
         let has_changes = env.functions.notifications.has_actions()
             || self.settings_at_begin.as_ref().is_some_and(|settings| settings.revision() != env.settings.revision());
         let has_cursors = self.portals.values().any(|portal| portal.cursor.is_some() || matches!(portal.state, PortalState::Running(_)));
-        let is_client = env.routines.depth == 0 && env.blocks == 0 && env.functions.proxy.is_none();
+        let is_client =
+            env.routines.depth == 0 && env.blocks == 0 && env.functions.proxy.is_none() && !meridian_sql_catalog::fence::is_set();
         is_new
             && is_client
             && !(has_changes || has_cursors || self.has_temporary() || env.functions.advisory.any())

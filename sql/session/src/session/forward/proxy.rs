@@ -155,6 +155,8 @@ impl CallHandler for Proxies {
                 let call = self.db.proxy_calls.get(id);
                 postcard::to_stdvec(&call.map(|call| call.poll(delivered, signal)))
             }
+            Ok(Request::Jobs(assignment)) => postcard::to_stdvec(&self.db.jobs.answer(&assignment)),
+            Ok(Request::Backup(message)) => return self.db.answer_backup_message(message).await,
             Err(_) => return Vec::new(),
         };
         answer.unwrap_or_else(|_| UNKNOWN.to_vec())

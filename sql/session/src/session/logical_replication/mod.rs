@@ -15,10 +15,11 @@ use std::sync::Arc;
 
 use meridian_clock::{TaskGroup, Timestamp};
 pub use meridian_sql_ddl::connection_string::without_password;
+use meridian_sql_jobs::JobKind;
 use meridian_txn::api::{Kv, KvError, KvTxn, LockMode, LockWait, ObjectLock, ObjectLocks, Queueing, SessionId, TxnOptions};
 
 pub use self::inbound::{Connector, Publisher, SUBSCRIPTIONS_MAX, TextRow};
-pub(super) use self::inbound::{subscription_fields, subscription_status};
+pub(super) use self::inbound::{run_subscription, subscription_fields, subscription_jobs, subscription_status};
 pub use self::outbound::ChangeStream;
 pub(super) use self::outbound::{ReplicationConnection, call_function, remove_slots_of, slot_statuses};
 use super::Database;
@@ -31,7 +32,7 @@ pub const REPLICATION_PARAMETER: &str = "replication";
 pub fn start(database: &Arc<Database>, connector: Arc<dyn Connector>, tasks: &TaskGroup) {
     if database.connector.set(connector).is_ok() {
         tasks.spawn(Box::pin(outbound::protect_slots(database.clone())));
-        tasks.spawn(Box::pin(inbound::supervise(database.clone(), tasks.clone())));
+        super::upkeep::serve_jobs(database, tasks, &[JobKind::Subscription]);
     }
 }
 

@@ -10,8 +10,8 @@ use crate::session::Session;
 /// How many relations and types the session's temporary schema has.
 fn temporary_objects(catalog: &CatalogSnapshot) -> usize {
     let Some(schema) = catalog.temporary().schema() else { return 0 };
-    let relations = catalog.relations.values().filter(|relation| relation.schema == schema.id);
-    relations.count() + catalog.types.values().filter(|ty| ty.schema == schema.id).count()
+    let relations: std::collections::BTreeSet<_> = catalog.by_name.within(schema.id).collect();
+    relations.len() + catalog.type_names.within(schema.id).count()
 }
 
 impl Session {

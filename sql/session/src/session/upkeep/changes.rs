@@ -2,9 +2,9 @@
 //!
 //! ```text
 //!   statement ends ──▶ this gateway's count ──every autovacuum_naptime──▶ CATALOG ‖ 'c' ‖ be32 oid → all gateways' count
-//!                                                                          └ enough: whoever brought it there sets it to 0 and takes the table on
+//!                                                                          └ enough: whoever brought it there sets it to 0 and submits a job
 //! ```
-//! So no table is taken on by two gateways, and nobody has to say who does it. Counts that a crash takes along are made up for by later ones. What is enough PostgreSQL says:
+//! Counts that a crash takes along are made up for by later ones. What is enough PostgreSQL says:
 //! `autovacuum_analyze_threshold` rows and `autovacuum_analyze_scale_factor` of those that there are, as ALTER SYSTEM, ALTER DATABASE or the table's own parameters have them.
 //!
 //! The table is read a few seconds in the past, where nobody's write has to wait for it and it waits for nobody.
@@ -14,12 +14,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_clock::heavy;
+use meridian_sql_jobs::{JobKind, JobSpec, Run};
 use meridian_txn::api::TxnOptions;
 use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
 
-use super::analyze_cooldown::Cooldowns;
-use crate::cancel::CancelToken;
+use super::{OwnedTasks, present_catalog, serve_jobs, table_name};
 use crate::catalog::descriptor::{DEFAULT_DATABASE_OID, Oid, ROOT_ROLE_OID, RelationDescriptor};
 use crate::catalog::locality::is_confined;
 use crate::catalog::snapshot::CatalogSnapshot;
@@ -32,7 +32,7 @@ use crate::statistics::gather::Gatherer;
 use crate::system_catalog::Lookup;
 use crate::types::own::{self, Seen};
 
-/// After this long without a sign of life, a node that has taken a table on is taken to have given it up.
+/// Before cluster version 10, a node reserves a table for its ANALYZE for so long.
 const TAKEN_FOR: Duration = Duration::from_secs(600);
 /// What is read lies a few seconds in the past: what was counted has to be there by then.
 const SETTLES: Duration = Duration::from_secs(10);
@@ -177,9 +177,15 @@ fn settings_of(catalog: &CatalogSnapshot, database: Oid) -> Settings {
     Settings::at_start(&at_login(catalog, ROOT_ROLE_OID, database), &[]).unwrap_or_default()
 }
 
-/// Looks after tables for as long as the node lives.
+/// Analyzes the tables that this gateway writes, for as long as the future lives. [`super::start`] includes it.
 pub async fn run(database: &Arc<Database>) {
-    let mut cooldowns = Cooldowns::default();
+    let tasks = OwnedTasks::default();
+    serve_jobs(database, &tasks.0, &[JobKind::Analyze]);
+    watch(database).await;
+}
+
+/// Submits a job for each table that has changed enough.
+pub(super) async fn watch(database: &Arc<Database>) {
     loop {
         let catalog = database.catalog.latest();
         let settings = settings_of(&catalog, DEFAULT_DATABASE_OID);
@@ -190,7 +196,7 @@ pub async fn run(database: &Arc<Database>) {
         }
         tokio::time::sleep(SETTLES).await;
         for (table, rows) in changed {
-            if let Err(error) = look_after(database, table, rows, &mut cooldowns).await {
+            if let Err(error) = look_after(database, table, rows).await {
                 // What was written is not forgotten.
                 database.changes.add(table, rows);
                 tracing::debug!(table, %error, "a table could not be analyzed");
@@ -199,7 +205,7 @@ pub async fn run(database: &Arc<Database>) {
     }
 }
 
-async fn look_after(database: &Arc<Database>, table: Oid, rows: u64, cooldowns: &mut Cooldowns) -> Result<()> {
+async fn look_after(database: &Arc<Database>, table: Oid, rows: u64) -> Result<()> {
     let catalog = database.catalog.latest();
     // Until every name has its key, ANALYZE counts as a change of the whole catalog, and every writer would have to begin again.
     if !catalog.stored.names_kept {
@@ -210,23 +216,31 @@ async fn look_after(database: &Arc<Database>, table: Oid, rows: u64, cooldowns: 
     let Some(relation) = catalog.relations.get(&table).filter(|relation| relation.table().is_some()).cloned() else { return Ok(()) };
     let Some(thresholds) = Thresholds::of(&settings_of(&catalog, relation.database), &relation) else { return Ok(()) };
     let known = catalog.row_counts.get(&table).copied().unwrap_or(0);
-    if cooldowns.is_active(table) || !thresholds.are_passed(rows.saturating_mul(GATEWAYS), known) {
+    let description = format!("analyze {}", table_name(&catalog, &relation));
+    let spec = JobSpec::new(JobKind::Analyze, table, (relation.owner, relation.database), &description);
+    let is_enough = thresholds.are_passed(rows.saturating_mul(GATEWAYS), known);
+    if !is_enough || database.jobs.get(spec.id()).await?.is_some_and(|job| !job.is_finished()) {
         database.changes.add(table, rows);
         return Ok(());
     }
-    let now = background::now_micros(database);
-    if !database.catalog.take_on(table, rows, now, TAKEN_FOR, move |rows| thresholds.are_passed(rows, known)).await? {
-        return Ok(());
+    let (now, taken_for) = (background::now_micros(database), if database.jobs.are_shared() { Duration::ZERO } else { TAKEN_FOR });
+    if database.catalog.take_on(table, rows, now, taken_for, move |rows| thresholds.are_passed(rows, known)).await?
+        && let Some(run) = database.jobs.submit(&spec).await?
+    {
+        // The next table would find no free slot here.
+        _ = run.await;
     }
-    let started = tokio::time::Instant::now();
-    match analyze(database, &catalog, &relation).await {
-        Ok(()) => cooldowns.start(table, started.elapsed()),
-        Err(error) => tracing::info!(table = relation.name, %error, "a table could not be analyzed"),
-    }
-    database.catalog.give_up(table).await
+    Ok(())
 }
 
-async fn analyze(database: &Arc<Database>, catalog: &Arc<CatalogSnapshot>, relation: &RelationDescriptor) -> Result<()> {
+pub(super) async fn run_analyze(database: &Arc<Database>, run: &Run) -> Result<()> {
+    let catalog = present_catalog(database).await?;
+    let Some(relation) = catalog.relations.get(&run.job.spec.oid()) else { return Ok(()) };
+    let outcome = analyze(database, run, &catalog, relation).await;
+    if run.is_exclusive() { outcome } else { outcome.and(database.catalog.give_up(relation.id).await) }
+}
+
+async fn analyze(database: &Arc<Database>, run: &Run, catalog: &Arc<CatalogSnapshot>, relation: &RelationDescriptor) -> Result<()> {
     let Some(table) = relation.table() else { return Ok(()) };
     let _stay = heavy::stay().await;
     let as_of = Some(database.kv().follower_read_timestamp());
@@ -237,7 +251,7 @@ async fn analyze(database: &Arc<Database>, catalog: &Arc<CatalogSnapshot>, relat
     let mut gatherer = Gatherer {
         txn: txn.as_mut(),
         kv: database.kv().clone(),
-        cancel: CancelToken::default(),
+        cancel: run.cancel_token().clone(),
         rng: &mut rng,
         session,
         lookup,
@@ -249,10 +263,14 @@ async fn analyze(database: &Arc<Database>, catalog: &Arc<CatalogSnapshot>, relat
     };
     // Rows with values of user-defined types cannot be decoded without the catalog.
     let types = Seen::of(Arc::new(Lookup::new(catalog.clone(), relation.database)));
-    let found = own::within(&types, pin!(gatherer.table(relation, table))).await;
-    txn.rollback().await;
-    database.catalog.set_statistics(&[found?]).await?;
+    let found = own::within(&types, pin!(gatherer.table(relation, table))).await?;
+    database.catalog.set_statistics(&[found]).await?;
     database.roster.statistics.count_auto_analyze(relation.database, relation.id);
+    for index in table.indexes.iter().filter(|_| database.jobs.handles(JobKind::VectorRebuild)) {
+        if own::within(&types, pin!(gatherer.has_drifted(relation, index))).await? {
+            super::vector_indexes::submit(database, catalog, relation, index).await?;
+        }
+    }
     Ok(())
 }
 

@@ -1,29 +1,35 @@
-//! What every node does for the catalog while nobody asks it to.
+//! A node's background tasks, and the handlers of its jobs (`meridian_sql_jobs`).
 
-mod analyze_cooldown;
 pub mod changes;
+mod dropped_data;
+mod handlers;
+mod job_session;
 mod padded_attributes;
 pub(super) mod pin;
 mod row_ttl;
+mod scheduled_sql;
 mod text_rows;
 mod upgrade;
-mod vector_indexes;
+pub(super) mod vector_indexes;
 mod verify_indexes;
 
+pub(super) use handlers::{serve_jobs, storable_error};
+pub(super) use job_session::{job_pid, open_session, present_catalog, table_name};
 pub(super) use text_rows::TextRows;
-pub(super) use upgrade::{open_session, present_catalog};
 pub(super) use verify_indexes::Discard;
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use meridian_clock::TaskGroup;
+use meridian_sql_jobs::JobKind;
 use meridian_storage::Span;
 use meridian_txn::api::{Kv, KvError};
 use meridian_txn::keep_border;
 use tokio::sync::Notify;
 
 use super::Database;
-use crate::catalog::{garbage, keys};
+use crate::catalog::keys;
 
 /// How often a node looks whether ANALYZE has found something out elsewhere.
 const STATISTICS_EVERY: Duration = Duration::from_secs(5);
@@ -32,23 +38,40 @@ const SWEEP_RETRY: Duration = Duration::from_secs(10);
 /// How often a node looks whether the catalog has its range, until it has.
 const RANGE_EVERY: Duration = Duration::from_secs(10);
 
-/// Goes on for as long as the node lives.
+/// Tasks that end with the future that owns them.
+#[derive(Default)]
+struct OwnedTasks(TaskGroup);
+
+impl Drop for OwnedTasks {
+    fn drop(&mut self) {
+        self.0.abort_all();
+    }
+}
+
+/// Does what [`start`] does, for as long as the future lives.
 pub async fn run(database: Arc<Database>) {
-    let statistics_followed = Notify::new();
-    tokio::join!(
-        garbage::run(&database.catalog),
-        database.catalog.prefetch(),
-        follow_statistics(&database, &statistics_followed),
-        Box::pin(vector_indexes::run(&database, &statistics_followed)),
-        Box::pin(row_ttl::run(&database, &statistics_followed)),
-        changes::run(&database),
-        upgrade::run(&database),
-        Box::pin(upgrade::place_large_values(&database)),
-        Box::pin(upgrade::spread_global_tables(&database)),
-        give_a_range(&**database.kv()),
-        sweep(&database),
-        super::forward::serve(database.clone())
-    );
+    let tasks = OwnedTasks::default();
+    start(&database, &tasks.0);
+    std::future::pending().await
+}
+
+/// Starts the node's background tasks and its job runner in `tasks`.
+pub fn start(database: &Arc<Database>, tasks: &TaskGroup) {
+    use JobKind::*;
+    serve_jobs(database, tasks, &[RowTtl, VectorRebuild, Analyze, Migration, DroppedData, IndexBuild, ScheduledSql]);
+    let database = database.clone();
+    tasks.spawn(async move {
+        let statistics_followed = Notify::new();
+        tokio::join!(
+            database.catalog.prefetch(),
+            follow_statistics(&database, &statistics_followed),
+            vector_indexes::watch(&database, &statistics_followed),
+            changes::watch(&database),
+            give_a_range(&**database.kv()),
+            sweep(&database),
+            super::forward::serve(database.clone())
+        );
+    });
 }
 
 /// Sessions that a crash has ended leave rows of temporary tables.

@@ -7,6 +7,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use meridian_sql_ddl::padded_columns;
+use meridian_sql_jobs::Run;
 
 use super::upgrade::open_session;
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
@@ -19,7 +20,7 @@ use crate::types::own::{self, Seen};
 const MIGRATION: &str = "blank-padded attributes of version 7";
 
 /// Rewrites the tables that are left, and returns the number of failures. Several nodes can run it at the same time.
-pub(super) async fn migrate_all(database: &Arc<Database>, catalog: &Arc<CatalogSnapshot>) -> Result<usize> {
+pub(super) async fn migrate_all(database: &Arc<Database>, run: &Run, catalog: &Arc<CatalogSnapshot>) -> Result<usize> {
     if database.catalog.has_migrated(MIGRATION).await? {
         return Ok(0);
     }
@@ -30,10 +31,11 @@ pub(super) async fn migrate_all(database: &Arc<Database>, catalog: &Arc<CatalogS
         if database.catalog.has_migrated(&mark).await? {
             continue;
         }
-        match Box::pin(rewrite(database, catalog, table.database, table.id)).await {
+        match Box::pin(rewrite(database, run, catalog, table.database, table.id)).await {
             Ok(()) => database.catalog.mark_migrated(&mark).await?,
             Err(error) => {
                 let detail = error.more.as_ref().and_then(|more| more.detail.clone());
+                run.cancel_token().check()?;
                 tracing::warn!(table = table.name, %error, detail, "a table with bpchar attributes is not rewritten, and will be tried again");
                 failures += 1;
             }
@@ -51,8 +53,8 @@ fn is_affected(catalog: &Arc<CatalogSnapshot>, relation: &RelationDescriptor) ->
     has_own_types && own::within_now(&seen(), || !padded_columns(relation).is_empty())
 }
 
-async fn rewrite(database: &Arc<Database>, catalog: &CatalogSnapshot, within: Oid, table: Oid) -> Result<()> {
-    let mut session = open_session(database, catalog, within).await?;
+async fn rewrite(database: &Arc<Database>, run: &Run, catalog: &CatalogSnapshot, within: Oid, table: Oid) -> Result<()> {
+    let mut session = open_session(database, run, catalog, within)?;
     let types = session.env.types.clone();
     let outcome = own::within(&types, pin!(session.mark_padded_attributes(table))).await;
     session.close().await;

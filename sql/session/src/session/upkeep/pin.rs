@@ -8,6 +8,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use meridian_sql_ddl::{condition_of_policy, query_of_policy};
+use meridian_sql_jobs::Run;
 
 use super::upgrade::open_session;
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
@@ -33,13 +34,14 @@ pub(in crate::session) enum Object {
 }
 
 /// Pins what is left in all databases. Returns the number of objects that failed.
-pub(super) async fn pin_all(database: &Arc<Database>, catalog: &Arc<CatalogSnapshot>) -> usize {
+pub(super) async fn pin_all(database: &Arc<Database>, run: &Run, catalog: &Arc<CatalogSnapshot>) -> Result<usize> {
     let databases: Vec<(Oid, String)> = catalog.databases.values().map(|database| (database.id, database.name.clone())).collect();
     let mut failures = 0;
     for (oid, name) in databases {
         let (objects, failures_before) = (unpinned(catalog, oid).await, failures);
         for object in &objects {
-            if let Err(error) = pin_one(database, catalog, oid, *object).await {
+            if let Err(error) = pin_one(database, run, catalog, oid, *object).await {
+                run.cancel_token().check()?;
                 tracing::warn!(database = name, ?object, %error, "pinning a definition failed, and will be tried again");
                 failures += 1;
             }
@@ -48,11 +50,11 @@ pub(super) async fn pin_all(database: &Arc<Database>, catalog: &Arc<CatalogSnaps
             tracing::info!(database = name, objects = objects.len(), "pinned the definitions of an earlier release");
         }
     }
-    failures
+    Ok(failures)
 }
 
-async fn pin_one(database: &Arc<Database>, catalog: &CatalogSnapshot, within: Oid, object: Object) -> Result<()> {
-    let mut session = open_session(database, catalog, within).await?;
+async fn pin_one(database: &Arc<Database>, run: &Run, catalog: &CatalogSnapshot, within: Oid, object: Object) -> Result<()> {
+    let mut session = open_session(database, run, catalog, within)?;
     let types = session.env.types.clone();
     let outcome = own::within(&types, pin!(session.pin_definitions(object))).await;
     session.close().await;

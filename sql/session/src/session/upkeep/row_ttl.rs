@@ -1,22 +1,18 @@
 //! Deletes expired rows ([`crate::catalog::row_ttl`]) on each table's schedule.
 //!
-//! Every node follows the schedules, and a lock lets one of them run a job. A job is a session of the table's owner. It reads the keys of the expired rows
+//! A job is a session of the table's owner. It reads the keys of the expired rows
 //! into a cursor, and deletes them in small transactions. Each `DELETE` tests the expiry again, under the row's lock.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::StreamExt;
-use futures::stream::FuturesUnordered;
-use meridian_sql_ddl::ttl_schedule;
+use meridian_sql_jobs::{JobKind, JobSpec, Run, Schedule};
 use meridian_storage::Key;
 use meridian_txn::api::{KvError, LockMode, LockWait, ObjectLock, Queueing, SessionId};
-use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::present_catalog;
 use super::text_rows::TextRows;
+use super::{present_catalog, storable_error, table_name};
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
 use crate::catalog::pinned::user_objects::PINNED_BODY;
 use crate::catalog::row_ttl::{self, RowTtl};
@@ -24,109 +20,66 @@ use crate::catalog::snapshot::CatalogSnapshot;
 use crate::ddl::quote;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::quote_literal;
-use crate::session::api::{ROW_TTL_PIDS, background_pid};
 use crate::session::{Database, Session};
 use crate::ttl_expression;
 
-/// A node keeps a job's lock for at least so long, until the other nodes have passed the scheduled time too.
+/// Before cluster version 10, a node keeps a job's lock for at least so long, until the other nodes have passed the scheduled time too.
 const CLAIM_AT_LEAST: Duration = Duration::from_secs(15);
 /// A job skips a row that stays locked for so long.
 const LOCK_TIMEOUT: &str = "1s";
 
-/// Runs for as long as the node lives, and looks at the schedules after each `tick`.
-pub(super) async fn run(database: &Arc<Database>, tick: &Notify) {
-    let (mut schedules, mut jobs) = (Schedules::default(), FuturesUnordered::new());
-    let mut running: BTreeMap<i32, Oid> = BTreeMap::new();
-    loop {
-        tokio::select! {
-            biased;
-            Some(slot) = jobs.next() => {
-                running.remove(&slot);
-            }
-            () = tick.notified() => {}
-        }
-        let now = (database.kv.wall().unix_nanos() / 1_000_000_000) as i64;
-        schedules.follow(&database.catalog.latest(), now);
-        for (table, (schedule, due)) in schedules.tables.iter_mut().filter(|(_, (_, due))| due.is_some_and(|due| due <= now)) {
-            let Some(slot) = (0..ROW_TTL_PIDS).find(|slot| !running.contains_key(slot)) else { break };
-            *due = next_time(schedule, now);
-            if !running.values().any(|other| other == table) {
-                running.insert(slot, *table);
-                jobs.push(Box::pin(run_job(database, *table, slot)));
-            }
-        }
-    }
-}
-
-/// The tables whose rows expire, each with its schedule and the next time of it, in seconds since 1970.
-#[derive(Default)]
-struct Schedules {
-    version: u64,
-    tables: BTreeMap<Oid, (String, Option<i64>)>,
-}
-
-impl Schedules {
-    fn follow(&mut self, catalog: &CatalogSnapshot, now: i64) {
-        if std::mem::replace(&mut self.version, catalog.version) == catalog.version {
-            return;
-        }
-        let mut known = std::mem::take(&mut self.tables);
-        for relation in catalog.relations.values() {
-            let Some(ttl) = RowTtl::of(relation).filter(|ttl| !ttl.is_paused) else { continue };
-            let kept = known.remove(&relation.id).filter(|(schedule, _)| *schedule == ttl.schedule);
-            self.tables.insert(relation.id, kept.unwrap_or_else(|| (ttl.schedule.clone(), next_time(&ttl.schedule, now))));
-        }
-    }
-}
-
-fn next_time(schedule: &str, after: i64) -> Option<i64> {
-    let after = chrono::DateTime::from_timestamp(after, 0)?;
-    Some(ttl_schedule(schedule).ok()?.find_next_occurrence(&after, false).ok()?.timestamp())
-}
-
-/// Runs a table's job unless another node does. Returns `slot`.
-async fn run_job(database: &Arc<Database>, table: Oid, slot: i32) -> i32 {
-    let (pid, started) = (background_pid(database.kv.node().0, slot), Instant::now());
-    let mut claim = database.kv.object_locks(SessionId::NONE);
-    let lock = ObjectLock { object: Key::from([&b"T"[..], &table.to_be_bytes()].concat()), mode: LockMode::Exclusive };
-    let outcome = match claim.acquire(&[lock], LockWait::NoWait, Queueing::Fair).await {
-        Ok(_) => expire_rows(database, table, pid).await,
-        Err(KvError::LockNotAvailable { .. }) => return slot,
-        Err(error) => Err(error.into()),
+pub(super) fn definitions(catalog: &CatalogSnapshot) -> Vec<JobSpec> {
+    let spec = |table: &Arc<RelationDescriptor>| {
+        let ttl = RowTtl::of(table).filter(|ttl| !ttl.is_paused)?;
+        let description = format!("delete the expired rows of {}", table_name(catalog, table));
+        Some(
+            JobSpec::new(JobKind::RowTtl, table.id, (table.owner, table.database), &description)
+                .with_schedule(Schedule::Cron(ttl.schedule)),
+        )
     };
-    if let Err(error) = outcome {
-        tracing::warn!(table, code = %error.code, "a row TTL job has failed; the table's schedule starts the next one");
-    }
-    if database.kv.nodes().len() > 1 {
-        tokio::time::sleep_until(started + CLAIM_AT_LEAST).await;
-    }
-    slot
+    catalog.relations.values().filter_map(spec).collect()
 }
 
-async fn expire_rows(database: &Arc<Database>, table: Oid, pid: i32) -> Result<()> {
-    let catalog = present_catalog(database).await?;
-    let Some((relation, target)) = catalog.relations.get(&table).and_then(|relation| Some((relation, Target::of(&catalog, relation)?)))
-    else {
+pub(super) async fn run(database: &Arc<Database>, run: &Run) -> Result<()> {
+    if run.is_exclusive() {
+        return expire_rows(database, run).await;
+    }
+    let (mut claim, started) = (database.kv.object_locks(SessionId::NONE), Instant::now());
+    let lock = ObjectLock { object: Key::from([&b"T"[..], &run.job.spec.oid().to_be_bytes()].concat()), mode: LockMode::Exclusive };
+    match claim.acquire(&[lock], LockWait::NoWait, Queueing::Fair).await {
+        Err(KvError::LockNotAvailable { .. }) => return Ok(()),
+        other => other?,
+    };
+    let outcome = expire_rows(database, run).await;
+    if database.kv.nodes().len() > 1 {
+        run.cancel_token().run(tokio::time::sleep_until(started + CLAIM_AT_LEAST)).await?;
+    }
+    outcome
+}
+
+async fn expire_rows(database: &Arc<Database>, run: &Run) -> Result<()> {
+    let (catalog, table) = (present_catalog(database).await?, run.job.spec.oid());
+    let Some(relation) = catalog.relations.get(&table).filter(|table| RowTtl::of(table).is_some_and(|ttl| !ttl.is_paused)) else {
         return Ok(());
     };
+    let without_key = || SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "no row expires while the table has no primary key");
+    let target = Target::of(&catalog, relation).ok_or_else(without_key)?;
     let settings = [
         ("application_name", "row TTL"),
         ("default_transaction_isolation", "read committed"),
-        ("default_transaction_read_only", "off"),
-        ("default_transaction_quality_of_service", "background"),
         ("extra_float_digits", "1"),
         ("DateStyle", "ISO"),
-        ("statement_timeout", "0"),
         ("lock_timeout", LOCK_TIMEOUT),
     ];
-    let mut session = Session::open_background(database.clone(), &catalog, (target.owner, relation.database), &settings, pid)?;
+    let mut session = Session::open_for_job((database, run), &catalog, (target.owner, relation.database), &settings)?;
     session.env.ttl_table = Some(table);
     session.env.refresh();
-    let mut job = Job { session, target, cutoff: String::new(), skipped: 0, last_refusal: None };
+    let mut job = Job { run, session, target, cutoff: String::new(), skipped: 0, last_refusal: None };
     let outcome = job.run().await;
     job.session.close().await;
-    if let Some(code) = job.last_refusal {
+    if let Some(SqlError { code, message, .. }) = job.last_refusal.map(|error| storable_error(database, table, error)) {
         tracing::warn!(table = relation.name, rows = job.skipped, %code, "a row TTL job could not evaluate or delete some rows");
+        run.set_error(Some(&SqlError::new(code, message).detail(format!("Rows skipped: {}.", job.skipped))));
     }
     outcome
 }
@@ -160,17 +113,19 @@ impl Target {
     }
 }
 
-struct Job {
+struct Job<'r> {
+    run: &'r Run,
     session: Session,
     target: Target,
     /// The job's start, as SQL.
     cutoff: String,
     skipped: u64,
-    last_refusal: Option<SqlState>,
+    last_refusal: Option<SqlError>,
 }
 
-impl Job {
+impl Job<'_> {
     async fn run(&mut self) -> Result<()> {
+        self.run.set_progress("finding expired rows", 0, 0);
         self.set_up().await?;
         // If the expression fails for some row, the cursor takes all keys, and each page is tested apart.
         let (total, has_all_keys) = match self.open_cursor(&self.is_expired()).await {
@@ -179,6 +134,7 @@ impl Job {
         };
         let (ttl, started, mut deleted, mut kept) = (self.target.ttl.clone(), Instant::now(), 0u64, 0u64);
         loop {
+            self.run.set_progress("deleting expired rows", deleted + kept, total);
             let page = self.query(&format!("FETCH {} FROM expired", ttl.select_batch)).await?.rows;
             let fetched = page.len();
             if fetched == 0 || self.is_outdated().await? {
@@ -188,11 +144,13 @@ impl Job {
             kept += fetched.saturating_sub(keys.len()) as u64;
             for batch in keys.chunks(ttl.delete_batch.max(1) as usize) {
                 if ttl.rate_limit > 0 {
-                    tokio::time::sleep_until(started + Duration::from_secs(deleted) / ttl.rate_limit).await;
+                    self.run.cancel_token().run(tokio::time::sleep_until(started + Duration::from_secs(deleted) / ttl.rate_limit)).await?;
                 }
                 if self.is_outdated().await? {
                     return Ok(());
                 }
+                self.run.set_progress("deleting expired rows", deleted + kept, total);
+                // Release 1b53b990 documented this name.
                 self.query(&format!("SET application_name = 'row TTL: {} of {total}'", deleted + kept)).await?;
                 self.for_rows("DELETE", batch).await?;
                 deleted += batch.len() as u64;
@@ -252,7 +210,9 @@ impl Job {
             // A plan that scans the table must not evaluate the expression for other rows.
             let condition = format!("{0} AND CASE WHEN {0} THEN {1} END", self.is_among(key), self.is_expired());
             match self.on_table(command, &condition).await {
-                Err(error) if concerns_rows(&error) => (self.skipped, self.last_refusal) = (self.skipped + 1, Some(error.code)),
+                // A row that an application is changing is no failure of the job.
+                Err(error) if error.code == SqlState::LOCK_NOT_AVAILABLE || error.code.as_str().starts_with("40") => self.skipped += 1,
+                Err(error) if concerns_rows(&error) => (self.skipped, self.last_refusal) = (self.skipped + 1, Some(error)),
                 outcome => rows.extend(outcome?),
             }
         }

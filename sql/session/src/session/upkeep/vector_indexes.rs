@@ -1,65 +1,63 @@
-//! Gives vector indexes new centroids when their tables have outgrown the old ones.
-//!
-//! Every node looks at its own estimates. A lock on the index lets one of them do the work.
+//! Submits a rebuild for each vector index whose table has outgrown its centroids. Every node looks at its own estimates.
 
 use std::collections::BTreeMap;
-use std::pin::pin;
-use std::sync::Arc;
-use std::time::Duration;
 
+use meridian_sql_jobs::{JobId, JobKind};
 use tokio::sync::Notify;
 
-use super::open_session;
-use crate::catalog::descriptor::{Oid, RelationDescriptor};
+use crate::catalog::descriptor::{IndexDescriptor, Oid, RelationDescriptor};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::Result;
 use crate::session::Database;
-use crate::types::own;
-
-/// The pause after a rebuild that has failed.
-const RETRY_AFTER: Duration = Duration::from_secs(60);
+use crate::session::ddl::index_job;
 
 /// Runs for as long as the node lives, and looks at the catalog after each `tick`.
-pub(super) async fn run(database: &Arc<Database>, tick: &Notify) {
+pub(super) async fn watch(database: &Database, tick: &Notify) {
     // An estimate may be wrong, so each one leads to one rebuild at most.
-    let mut tried: BTreeMap<Oid, (u64, u64)> = BTreeMap::new();
-    let mut version = 0;
+    let mut submitted: BTreeMap<Oid, (u64, u64)> = BTreeMap::new();
+    let (mut version, mut were_shared) = (0, false);
     loop {
         tick.notified().await;
-        let catalog = database.catalog.latest();
+        let (catalog, are_shared) = (database.catalog.latest(), database.jobs.are_shared());
+        if std::mem::replace(&mut were_shared, are_shared) != are_shared {
+            // The jobs in this node's memory have ended.
+            (submitted, version) = (BTreeMap::new(), 0);
+        }
         if std::mem::replace(&mut version, catalog.version) == catalog.version {
             continue;
         }
-        let outgrown = outgrown(&catalog);
-        tried.retain(|index, _| outgrown.iter().any(|(_, other, _)| other == index));
-        for (relation, index, estimate) in outgrown {
-            if tried.insert(index, estimate) != Some(estimate)
-                && let Err(error) = Box::pin(retrain(database, &catalog, relation, index)).await
-            {
-                tracing::warn!(table = relation.name, %error, "a vector index keeps its old centroids, and will be tried again");
-                tried.remove(&index);
-                version = 0;
-                tokio::time::sleep(RETRY_AFTER).await;
+        let before = std::mem::take(&mut submitted);
+        for (relation, index, estimate) in outgrown(&catalog) {
+            let is_new = before.get(&index.oid) != Some(&estimate);
+            match if is_new { submit(database, &catalog, relation, index).await } else { Ok(None) } {
+                Ok(None) => _ = submitted.insert(index.oid, estimate),
+                Ok(Some(_)) | Err(_) => version = 0,
             }
         }
     }
 }
 
 /// The indexes that need new centroids, with their tables and estimates.
-fn outgrown(catalog: &CatalogSnapshot) -> Vec<(&RelationDescriptor, Oid, (u64, u64))> {
+fn outgrown(catalog: &CatalogSnapshot) -> Vec<(&RelationDescriptor, &IndexDescriptor, (u64, u64))> {
     let mut found = Vec::new();
     for relation in catalog.relations.values() {
         for index in relation.table().into_iter().flat_map(|table| &table.indexes) {
-            found.extend(catalog.outgrown_codebook(relation, index).map(|estimate| (&**relation, index.oid, estimate)));
+            found.extend(catalog.outgrown_codebook(relation, index).map(|estimate| (&**relation, index, estimate)));
         }
     }
     found
 }
 
-async fn retrain(database: &Arc<Database>, catalog: &CatalogSnapshot, relation: &RelationDescriptor, index: Oid) -> Result<()> {
-    let mut session = open_session(database, catalog, relation.database).await?;
-    let types = session.env.types.clone();
-    let outcome = own::within(&types, pin!(session.retrain(relation.id, index))).await;
-    session.close().await;
-    outcome
+/// Submits the rebuild of an index. If an earlier one has not finished, it returns that job instead.
+pub(in crate::session) async fn submit(
+    database: &Database,
+    catalog: &CatalogSnapshot,
+    relation: &RelationDescriptor,
+    index: &IndexDescriptor,
+) -> Result<Option<JobId>> {
+    let spec = index_job::spec(JobKind::VectorRebuild, catalog, (relation, index), relation.owner)?;
+    match database.jobs.get(spec.id()).await? {
+        Some(job) if !job.is_finished() => Ok(Some(spec.id())),
+        _ => database.jobs.submit(&spec).await.map(|_| None),
+    }
 }

@@ -15,8 +15,10 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use meridian_clock::controls::{self, Control};
+use meridian_sql_jobs::Run;
 
-use super::upgrade::{open_session, present_catalog};
+use super::present_catalog;
+use super::upgrade::open_session;
 use crate::catalog::descriptor::{IndexDescriptor, IndexState, RelationDescriptor, TableDescriptor};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::ddl::quote;
@@ -32,7 +34,7 @@ const INDEX_CORRUPTED: SqlState = SqlState::of("XX002");
 const DATA_EXCEPTION: &str = "22";
 
 /// Verifies or rebuilds the indexes that are left, and returns the number of failures. Several nodes can run it at the same time.
-pub(super) async fn verify_all(database: &Arc<Database>, catalog: &CatalogSnapshot) -> Result<usize> {
+pub(super) async fn verify_all(database: &Arc<Database>, run: &Run, catalog: &CatalogSnapshot) -> Result<usize> {
     let indexes: Vec<_> = catalog.relations.values().flat_map(|table| suspects(table).map(move |index| (table, index))).collect();
     if indexes.is_empty() {
         return Ok(0);
@@ -43,8 +45,9 @@ pub(super) async fn verify_all(database: &Arc<Database>, catalog: &CatalogSnapsh
         if !index.needs_rebuild() && (is_finished || database.catalog.has_migrated(&mark_of(index)).await?) {
             continue;
         }
-        if let Err(error) = Box::pin(migrate(database, catalog, table, index)).await {
+        if let Err(error) = Box::pin(migrate(database, run, catalog, table, index)).await {
             let name = qualified_name(catalog, table, index);
+            run.cancel_token().check()?;
             tracing::warn!(table = table.name, index = name, %error, "an index is not verified, and will be tried again");
             failures += 1;
         }
@@ -70,8 +73,14 @@ fn is_suspect(table: &TableDescriptor, index: &IndexDescriptor) -> bool {
     index.needs_rebuild() || (is_read && (index.predicate.is_some() || has_expression))
 }
 
-async fn migrate(database: &Arc<Database>, catalog: &CatalogSnapshot, table: &RelationDescriptor, index: &IndexDescriptor) -> Result<()> {
-    let mut session = open_session(database, catalog, table.database).await?;
+async fn migrate(
+    database: &Arc<Database>,
+    run: &Run,
+    catalog: &CatalogSnapshot,
+    table: &RelationDescriptor,
+    index: &IndexDescriptor,
+) -> Result<()> {
+    let mut session = open_session(database, run, catalog, table.database)?;
     let outcome = verify_or_rebuild(&mut session, table, index).await;
     session.close().await;
     outcome?;

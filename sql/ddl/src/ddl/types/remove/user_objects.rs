@@ -4,6 +4,7 @@ use super::{Dependent, Part};
 use crate::catalog::descriptor::Oid;
 use crate::catalog::user_objects::{UserObject, has_constant};
 use crate::ddl::DdlRun;
+use crate::dependency::Used;
 use crate::error::Result;
 use crate::types::DataType;
 use crate::types::other::language::{UNACCENT_DICTIONARY, UNACCENT_TEMPLATE};
@@ -24,8 +25,8 @@ impl DdlRun<'_> {
     pub(super) fn users_of_object(&self, id: Oid) -> Vec<Dependent> {
         let Some(object) = self.catalog().user_object(self.database, id) else { return vec![] };
         let on = self.shown_user_object(object);
-        let mut users = self.users_of(&on, None, &|text| object.is_used_in(text));
-        users.extend(self.tables_partitioned_by(&on, &|text| object.is_used_in(text)));
+        let mut users = self.users_of(Used::Object(id), &on, None, &|text| object.is_used_in(text));
+        users.extend(self.tables_partitioned_by(id, &on, &|text| object.is_used_in(text)));
         users.extend(self.user_objects_over(&on, |other| other.search_parts().contains(&id)));
         users.sort_by_key(|dependent| dependent.order);
         users
@@ -50,7 +51,9 @@ impl DdlRun<'_> {
         let (dictionary, template) = ("text search dictionary unaccent", "text search template unaccent");
         let mut users = self.user_objects_over(dictionary, |object| object.search_parts().contains(&UNACCENT_DICTIONARY));
         users.extend(self.user_objects_over(template, |object| object.search_parts().contains(&UNACCENT_TEMPLATE)));
-        users.extend(self.users_of(dictionary, None, &|text| has_constant(text, UNACCENT_DICTIONARY, DataType::REGDICTIONARY)));
+        users.extend(self.users_of(Used::Object(UNACCENT_DICTIONARY), dictionary, None, &|text| {
+            has_constant(text, UNACCENT_DICTIONARY, DataType::REGDICTIONARY)
+        }));
         let found = self.with_indirect_users(users, &[]);
         if found.is_empty() { Ok(()) } else { self.drop_dependents(what, found, cascade) }
     }

@@ -3,7 +3,7 @@
 //! ```text
 //!   publisher      the seam to the network, and the queries that a publisher is asked
 //!   statements     what CREATE, ALTER and DROP SUBSCRIPTION do at the publisher; SHOW SUBSCRIPTIONS
-//!   worker         one task for each subscription, at the node that has its lock
+//!   worker         the job of a subscription
 //!   initial_copy   new tables get their rows, each in one transaction
 //!   apply          the stream's transactions, many in one of ours
 //!   row_batch      changes of one table that one statement can apply
@@ -22,11 +22,13 @@ mod worker;
 
 pub use self::publisher::{Connector, Publisher, TextRow};
 pub(in crate::session) use self::statements::{subscription_fields, subscription_status};
-pub(super) use self::worker::supervise;
+pub(in crate::session) use self::worker::{run_subscription, subscription_jobs};
 
 pub use meridian_sql_ddl::subscription_options::SUBSCRIPTIONS_MAX;
 
-/// The object that a subscription's worker locks.
+const _: () = assert!(SUBSCRIPTIONS_MAX <= meridian_sql_jobs::SUBSCRIPTIONS_MAX, "one node can run all subscriptions");
+
+/// The object that a subscription's worker locks before cluster version 10.
 fn lock_name(subscription: u32) -> Vec<u8> {
     [&b"S"[..], &subscription.to_be_bytes()].concat()
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use meridian_sql_ddl::RemoteWork;
+use meridian_sql_jobs::{Job, JobId, JobKind, Jobs, State};
 use meridian_txn::api::Kv;
 
 use super::super::{claims, reader};
@@ -18,6 +19,7 @@ use crate::rights::check::refused;
 use crate::session::Session;
 use crate::session::api::{Field, ResultSink};
 use crate::session::show::{field, text};
+use crate::session::upkeep::job_pid;
 use crate::system_catalog::lsn;
 use crate::types::{DataType, Datum};
 
@@ -34,13 +36,20 @@ pub(in crate::session) fn subscription_fields() -> Arc<[Field]> {
     ])
 }
 
-pub(in crate::session) async fn subscription_status(kv: &dyn Kv, subscription: Oid) -> Result<SubscriptionStatus> {
+pub(in crate::session) async fn subscription_status(kv: &dyn Kv, jobs: &Jobs, subscription: Oid) -> Result<SubscriptionStatus> {
     let (mut txn, name, mut status) = (reader(kv, None), subscription.to_be_bytes(), SubscriptionStatus::default());
     status.position = state::read(&mut *txn, &name).await?;
     status.tables = state::read(&mut *txn, &name).await?.unwrap_or_default();
     status.failures = state::read(&mut *txn, &name).await?.unwrap_or_default();
-    status.pid = claims(kv).await.get(&lock_name(subscription)).copied();
+    status.pid = match jobs.are_shared() {
+        true => job_of(jobs, subscription).await?.filter(|job| job.state == State::Running).map(|job| job_pid(&job)),
+        false => claims(kv).await.get(&lock_name(subscription)).copied(),
+    };
     Ok(status)
+}
+
+async fn job_of(jobs: &Jobs, subscription: Oid) -> Result<Option<Job>> {
+    jobs.get(JobId::new(JobKind::Subscription, subscription.into())).await
 }
 
 fn in_block(what: &str) -> SqlError {
@@ -140,11 +149,13 @@ impl Session {
         let (all, catalog) = (self.replication_definitions().await?.subscriptions, self.catalog().await?);
         sink.begin(&subscription_fields()).await?;
         for subscription in &all {
-            let mut status = subscription_status(&*self.db.kv, subscription.id).await?;
+            let mut status = subscription_status(&*self.db.kv, &self.db.jobs, subscription.id).await?;
+            let is_paused = job_of(&self.db.jobs, subscription.id).await?.is_some_and(|job| job.is_paused);
             status.tables.retain(|table, _| catalog.relations.contains_key(table));
             let (tables, copied) = (status.tables.len(), status.tables.values().flatten().count());
             let state = match () {
                 () if !subscription.is_enabled => "disabled",
+                () if is_paused => "paused",
                 () if status.failures.present.is_some() => "failing",
                 () if status.pid.is_none() => "starting",
                 () if copied < tables => "copying",

@@ -1,92 +1,79 @@
-//! Every node has a task for each enabled subscription. The one that gets its lock does the work, and starts over after any error.
+//! The job of an enabled subscription. It copies tables and applies changes until an error, after which the runner starts it again.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_clock::TaskGroup;
-use meridian_txn::api::{KvTxn, LockWait};
-use tokio::sync::oneshot;
-use tokio::task::JoinHandle;
+use meridian_sql_jobs::{JobKind, JobSpec, Run, Schedule, decode, encode};
+use meridian_txn::api::{KvTxn, LockWait, ObjectLocks};
 use tokio::time::sleep;
 
 use super::super::{claim, reader};
 use super::apply::Applier;
-use super::{SUBSCRIPTIONS_MAX, lock_name, publisher};
+use super::{lock_name, publisher};
 use crate::catalog::descriptor::Oid;
 use crate::catalog::replication::state::{self, Failures, Position, Tables};
-use crate::catalog::replication::{Subscription, all_subscriptions};
+use crate::catalog::replication::{Definitions, Subscription, all_subscriptions};
+use crate::catalog::snapshot::CatalogSnapshot;
 use crate::ddl::quote;
 use crate::error::{Result, SqlError, SqlState};
-use crate::session::api::{ROW_TTL_PIDS, background_pid};
-use crate::session::upkeep::{TextRows, present_catalog};
+use crate::session::upkeep::{TextRows, job_pid, present_catalog};
 use crate::session::{Database, Session};
 
-/// How often a node looks at its catalog for subscriptions that have changed.
-const SUPERVISE_EVERY: Duration = Duration::from_millis(250);
-/// How often a node asks for the lock of a subscription.
+/// Before cluster version 10: how often a node asks for the lock of a subscription.
 const CLAIM_EVERY: Duration = Duration::from_secs(2);
 /// Nodes that ask at the same moment refuse each other. So each adds this step to its pause, some times over, and they drift apart.
 const CLAIM_STAGGER: (Duration, u32) = (Duration::from_millis(100), 23);
-/// The pause after an error doubles from the first to the second.
-const RETRY_AFTER: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
 /// Characters of an error that are kept.
 const ERROR_CHARS_MAX: usize = 2000;
 
-const SETTINGS: [(&str, &str); 12] = [
+const SETTINGS: [(&str, &str); 8] = [
     ("session_replication_role", "replica"),
     ("search_path", "pg_catalog"),
     ("default_transaction_isolation", "read committed"),
-    ("default_transaction_read_only", "off"),
     ("client_encoding", "UTF8"),
     ("DateStyle", "ISO"),
     ("IntervalStyle", "postgres"),
     ("extra_float_digits", "1"),
-    ("statement_timeout", "0"),
-    ("transaction_timeout", "0"),
-    ("lock_timeout", "0"),
     ("application_name", "subscription"),
 ];
 
-struct Task {
-    subscription: Subscription,
-    /// Dropping it stops the task.
-    stop: Option<oneshot::Sender<()>>,
-    handle: JoinHandle<()>,
-    slot: i32,
+pub(in crate::session) fn subscription_jobs(catalog: &CatalogSnapshot) -> Result<Vec<JobSpec>> {
+    let spec = |(database, Subscription { id, name, owner, revision, .. })| {
+        let spec = JobSpec::new(JobKind::Subscription, id, (owner, database), &format!("subscription {name}"));
+        Ok(spec.with_schedule(Schedule::Continuous).with_input(encode(&(revision, owner))?))
+    };
+    all_subscriptions(catalog)?.into_iter().filter(|(_, subscription)| subscription.is_enabled).map(spec).collect()
 }
 
-/// Runs for as long as the node lives.
-pub(in crate::session::logical_replication) async fn supervise(database: Arc<Database>, group: TaskGroup) {
-    let (mut tasks, mut version, mut enabled) = (BTreeMap::<Oid, Task>::new(), 0, Vec::new());
+pub(in crate::session) async fn run_subscription(database: &Arc<Database>, run: &Arc<Run>) -> Result<()> {
+    let _lock = if run.is_exclusive() { None } else { Some(run.cancel_token().run(wait_for_lock(database, run)).await?) };
+    let (of, id) = (run.job.spec.database, run.job.spec.oid());
+    let all = Definitions::in_database(&*present_catalog(database).await?, of)?.subscriptions;
+    let Some(subscription) = all.into_iter().find(|subscription| subscription.id == id && subscription.is_enabled) else { return Ok(()) };
+    let (failures, failed_at, unbatched) = if run.job.checkpoint.is_empty() { Default::default() } else { decode(&run.job.checkpoint)? };
+    let mut worker =
+        Worker { database: database.clone(), run: run.clone(), of, subscription, failures, failed_at, unbatched, is_copying: false };
+    let mut session = None;
+    let outcome = run.cancel_token().run(worker.work(&mut session)).await.and_then(|outcome| outcome);
+    if let Some(mut session) = session.take() {
+        session.close().await;
+    }
+    if let Some(error) = outcome.as_ref().err().filter(|_| !run.is_stopped()) {
+        worker.failures += 1;
+        if let Err(error) = worker.report(error).await {
+            tracing::debug!(%error, "the error of a subscription could not be stored");
+        }
+    }
+    worker.save_checkpoint().and(outcome)
+}
+
+async fn wait_for_lock(database: &Database, run: &Run) -> ObjectLocks {
     loop {
-        sleep(SUPERVISE_EVERY).await;
-        let catalog = database.catalog.latest();
-        if std::mem::replace(&mut version, catalog.version) != catalog.version {
-            enabled = all_subscriptions(&catalog).inspect_err(|error| tracing::error!(%error, "no subscription runs")).unwrap_or_default();
-            enabled.retain(|(_, subscription)| subscription.is_enabled);
+        if let Ok(Some(lock)) = claim(&*database.kv, lock_name(run.job.spec.oid()), job_pid(&run.job), LockWait::NoWait).await {
+            return lock;
         }
-        tasks.retain(|_, task| {
-            task.stop.take_if(|_| enabled.iter().all(|(_, subscription)| *subscription != task.subscription));
-            !task.handle.is_finished()
-        });
-        for (of, subscription) in &enabled {
-            let free = (ROW_TTL_PIDS..).take(SUBSCRIPTIONS_MAX).find(|slot| tasks.values().all(|task| task.slot != *slot));
-            let (false, Some(slot)) = (tasks.contains_key(&subscription.id), free) else { continue };
-            let ((stop, stopped), pid) = (oneshot::channel(), background_pid(database.kv.node().0, slot));
-            let worker = Worker {
-                database: database.clone(),
-                of: *of,
-                subscription: subscription.clone(),
-                pid,
-                failures: 0,
-                failed_at: 0,
-                unbatched: BTreeSet::new(),
-                is_copying: false,
-            };
-            let handle = group.spawn(Box::pin(worker.run(stopped)));
-            tasks.insert(subscription.id, Task { subscription: subscription.clone(), stop: Some(stop), handle, slot });
-        }
+        sleep(CLAIM_EVERY + CLAIM_STAGGER.0 * (database.kv.node().0 % CLAIM_STAGGER.1)).await;
     }
 }
 
@@ -94,7 +81,7 @@ pub(super) struct Worker {
     pub database: Arc<Database>,
     pub of: Oid,
     pub subscription: Subscription,
-    pid: i32,
+    run: Arc<Run>,
     /// Errors since the last progress.
     failures: u32,
     /// The position that a failed group would have reached. Up to there each transaction is applied by itself, which finds the one that fails.
@@ -117,36 +104,8 @@ pub(super) fn is_permanent(error: &SqlError) -> bool {
 }
 
 impl Worker {
-    async fn run(mut self, mut stopped: oneshot::Receiver<()>) {
-        let mut session = None;
-        tokio::select! {
-            biased;
-            _ = &mut stopped => {}
-            () = self.work_forever(&mut session) => {}
-        }
-        if let Some(session) = &mut session {
-            session.close().await;
-        }
-    }
-
-    async fn work_forever(&mut self, session: &mut Option<Session>) {
-        loop {
-            let Ok(Some(_lock)) = claim(&*self.database.kv, lock_name(self.subscription.id), self.pid, LockWait::NoWait).await else {
-                sleep(CLAIM_EVERY + CLAIM_STAGGER.0 * (self.database.kv.node().0 % CLAIM_STAGGER.1)).await;
-                continue;
-            };
-            let outcome = self.work(session).await;
-            if let Some(mut session) = session.take() {
-                session.close().await;
-            }
-            if let Err(error) = outcome {
-                self.failures += 1;
-                if let Err(error) = self.report(&error).await {
-                    tracing::debug!(%error, "the error of a subscription could not be stored");
-                }
-            }
-            sleep((RETRY_AFTER.0 * (1 << self.failures.min(8))).min(RETRY_AFTER.1)).await;
-        }
+    fn save_checkpoint(&self) -> Result<()> {
+        encode(&(self.failures, self.failed_at, &self.unbatched)).map(|checkpoint| self.run.set_checkpoint(checkpoint))
     }
 
     async fn open_session(&self) -> Result<Session> {
@@ -154,7 +113,7 @@ impl Worker {
         if !catalog.role(self.subscription.owner).is_some_and(|owner| owner.superuser) {
             return Err(SqlError::new(SqlState::INSUFFICIENT_PRIVILEGE, "the owner of the subscription is no longer a superuser"));
         }
-        Session::open_background(self.database.clone(), &catalog, (self.subscription.owner, self.of), &SETTINGS, self.pid)
+        Session::open_for_job((&self.database, &self.run), &catalog, (self.subscription.owner, self.of), &SETTINGS)
     }
 
     /// Copies the tables that need it, and applies changes until something fails.
@@ -177,8 +136,10 @@ impl Worker {
         let session = session.insert(self.open_session().await?);
         let mut publisher = publisher::connect(&self.database, &self.subscription).await?;
         self.is_copying = true;
+        self.run.set_progress("copying tables", 0, 0);
         self.copy_tables(session, &mut *publisher, position, &mut tables).await?;
         self.is_copying = false;
+        self.run.set_progress("applying changes", 0, 0);
         Applier::new(self, session, &mut *publisher, position, tables).run().await
     }
 
@@ -192,7 +153,8 @@ impl Worker {
 
     /// The worker has got past what has failed before.
     pub async fn note_progress(&mut self) -> Result<()> {
-        if std::mem::take(&mut self.failures) > 0 { self.store_failure(None).await } else { Ok(()) }
+        self.run.set_error(None);
+        if std::mem::take(&mut self.failures) > 0 { self.save_checkpoint().and(self.store_failure(None).await) } else { Ok(()) }
     }
 
     /// The first error may be of a group, or may pass. Only a repeated one is shown as what stops the subscription.

@@ -1,0 +1,30 @@
+//! A key that every commit of the running task validates, at every isolation level. A job's task has the key that names the job's owner.
+
+use std::sync::Arc;
+
+use meridian_clock::Timestamp;
+use meridian_clock::controls::Mechanism;
+use meridian_txn::api::{Known, KvTxn};
+
+tokio::task_local! {
+    static FENCE: Arc<[Known]>;
+}
+
+/// Does `work` under `fence`, and under the fences that the task has already.
+pub async fn scope<F: Future>(fence: Option<Known>, work: F) -> F::Output {
+    let outer = FENCE.try_with(|outer| outer.to_vec()).unwrap_or_default();
+    FENCE.scope(outer.into_iter().chain(fence).collect(), work).await
+}
+
+/// Whether the running task has a fence.
+pub fn is_set() -> bool {
+    FENCE.try_with(|fence| !fence.is_empty()).unwrap_or(false)
+}
+
+/// Call right before the commit of `txn`.
+pub fn apply(txn: &mut dyn KvTxn) {
+    if is_set() && !Mechanism::JobFence.is_off() {
+        // Zero would stand for a presumed value.
+        FENCE.with(|fence| txn.rely_on(fence, None, Timestamp::ZERO.next()));
+    }
+}

@@ -1,0 +1,17 @@
+//! Carries the messages of the job scheduler. They share the node's one call handler with forwarded calls.
+
+use async_trait::async_trait;
+use meridian_sql_jobs::{Assignment, JobId, Peers};
+use meridian_txn::api::{Kv, NodeId};
+
+use super::message::Request;
+
+pub(in crate::session) struct JobPeers<'a>(pub &'a dyn Kv);
+
+#[async_trait]
+impl Peers for JobPeers<'_> {
+    async fn assign(&self, node: NodeId, assignment: &Assignment) -> Option<Vec<JobId>> {
+        let body = postcard::to_stdvec(&Request::Jobs(assignment.clone())).ok()?;
+        postcard::from_bytes(&self.0.call(node, body, false).await.ok()?).ok()
+    }
+}
