@@ -15,25 +15,25 @@ const PATIENCE: Duration = Duration::from_secs(90);
 
 /// A server by its port. Each call connects anew, so the server may have been restarted.
 #[derive(Clone, Copy)]
-struct At(u16);
+pub(crate) struct At(pub u16);
 
 impl At {
-    fn url(self) -> String {
+    pub(crate) fn url(self) -> String {
         format!("postgresql://{USER}@127.0.0.1:{}/{DATABASE}", self.0)
     }
 
     /// The rows, with `|` between values and a blank between rows; or the SQLSTATE.
-    fn ask(self, sql: &str) -> Result<String> {
+    pub(crate) fn ask(self, sql: &str) -> Result<String> {
         ask(&mut Client::connect(self.0, USER, DATABASE)?, sql)
     }
 
-    fn run(self, sql: &str) -> Result<()> {
+    pub(crate) fn run(self, sql: &str) -> Result<()> {
         let answer = Client::connect(self.0, USER, DATABASE)?.simple(sql)?;
         ensure!(answer.error.is_none(), "{sql}: {:?}", answer.error);
         Ok(())
     }
 
-    fn wait_for(self, sql: &str, expected: &str) -> Result<()> {
+    pub(crate) fn wait_for(self, sql: &str, expected: &str) -> Result<()> {
         let has = || self.ask(sql).is_ok_and(|answer| answer.contains(expected));
         if wait_until(sql, PATIENCE, has).is_err() {
             bail!("{sql}: {:?} instead of {expected}; {:?}", self.ask(sql), self.ask("SHOW SUBSCRIPTIONS"));
@@ -53,7 +53,7 @@ impl At {
         })
     }
 
-    fn meridian(self, arguments: &[&str]) -> Result<(bool, String)> {
+    pub(crate) fn meridian(self, arguments: &[&str]) -> Result<(bool, String)> {
         let output = Command::new(binary()).args(arguments).args(["--url", &self.url()]).stdin(Stdio::null()).output()?;
         Ok((output.status.success(), String::from_utf8([output.stdout, output.stderr].concat())?))
     }
@@ -73,7 +73,7 @@ fn ask(client: &mut Client, sql: &str) -> Result<String> {
     Ok(answer.error.map_or_else(|| answer.rows.iter().map(row).collect::<Vec<_>>().join(" "), |error| error.sqlstate))
 }
 
-fn logical_postgres() -> Result<Postgres> {
+pub(crate) fn logical_postgres() -> Result<Postgres> {
     let postgres = Postgres::start()?;
     for setting in ["wal_level = logical", "wal_retrieve_retry_interval = '200ms'"] {
         At(postgres.port).run(&format!("ALTER SYSTEM SET {setting}"))?;
@@ -81,7 +81,7 @@ fn logical_postgres() -> Result<Postgres> {
     postgres.crash_and_restart().map(|()| postgres)
 }
 
-fn program(name: &str) -> Command {
+pub(crate) fn program(name: &str) -> Command {
     Command::new(Path::new(POSTGRES_BIN).join(name))
 }
 

@@ -53,6 +53,7 @@ mod sessions;
 mod shell;
 mod splits;
 mod startup;
+mod stream_consumers;
 mod test_layout;
 mod upgrade;
 mod workloads;

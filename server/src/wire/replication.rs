@@ -16,8 +16,8 @@ use super::sink::WireSink;
 
 /// CopyBothResponse: text, no columns.
 const COPY_BOTH: &[u8] = b"W\0\0\0\x07\0\0\0";
-/// A consumer that takes what it is sent, and says nothing for so long, is given up.
-const SILENCE_MAX: Duration = Duration::from_secs(60);
+/// While the consumer reads nothing, its messages are read at this interval.
+const BLOCKED_READ_EVERY: Duration = Duration::from_millis(250);
 /// Batches of frames, and messages of the consumer, that may wait.
 const QUEUE: usize = 4;
 
@@ -26,7 +26,8 @@ pub(super) async fn query(sql: &str, io: &mut ClientIo, session: &mut Session, p
     io.output.put_slice(COPY_BOTH);
     let ((frames, outgoing), (incoming, feedback)) = (mpsc::channel(QUEUE), mpsc::channel(QUEUE));
     // Each ends the other by closing its channels. So the consumer's last feedback reaches the slot also when the connection is lost.
-    let (streamed, relayed) = tokio::join!(stream.run(frames, feedback), relay(io, outgoing, incoming, phase));
+    let timeout = stream.timeout();
+    let (streamed, relayed) = tokio::join!(stream.run(frames, feedback), relay(io, outgoing, incoming, phase, timeout));
     session.end_stream();
     if !relayed? {
         return streamed;
@@ -43,20 +44,20 @@ async fn relay(
     mut outgoing: mpsc::Receiver<Vec<Bytes>>,
     incoming: mpsc::Sender<Bytes>,
     mut phase: watch::Receiver<Phase>,
+    timeout: Option<Duration>,
 ) -> Result<bool> {
     let gone = |message: &str| SqlError::new(SqlState::CONNECTION_FAILURE, message);
-    let (mut deadline, mut leaving) = (Instant::now() + SILENCE_MAX, std::pin::pin!(draining(&mut phase)));
+    let (mut heard, mut leaving) = (Instant::now(), std::pin::pin!(draining(&mut phase)));
     let outcome = loop {
-        let flushing = Instant::now();
-        if let Err(error) = io.flush().await {
-            break Err(error);
-        }
-        deadline += flushing.elapsed();
+        let is_blocked = match tokio::time::timeout(BLOCKED_READ_EVERY, io.flush()).await {
+            Ok(Err(error)) => break Err(error),
+            flushed => flushed.is_err(),
+        };
         tokio::select! {
             biased;
             message = io.message() => match message {
                 Ok(Some((b'd', body))) => {
-                    deadline = Instant::now() + SILENCE_MAX;
+                    heard = Instant::now();
                     _ = incoming.send(body).await;
                 }
                 Ok(Some((b'c', _))) => break Ok(true),
@@ -65,7 +66,11 @@ async fn relay(
                 Err(error) => break Err(error),
             },
             () = &mut leaving => break Err(SqlError::new(SqlState::ADMIN_SHUTDOWN, "terminating connection due to administrator command")),
-            () = tokio::time::sleep_until(deadline) => break Err(gone("the consumer does not answer")),
+            () = tokio::time::sleep_until(heard + timeout.unwrap_or_default()), if timeout.is_some() => {
+                tracing::warn!("a change stream ends: its consumer has sent nothing for wal_sender_timeout");
+                break Err(gone("the consumer does not answer"));
+            }
+            () = std::future::ready(()), if is_blocked => {}
             batch = outgoing.recv() => match batch {
                 Some(frames) => frames.iter().for_each(|frame| put_copy_data(io, frame)),
                 None => break Ok(false),

@@ -93,13 +93,12 @@ impl Socket {
         }
     }
 
-    /// Sends `answers`, behind what is held, and leaves nothing there.
+    /// Sends `answers`, behind what is held, and leaves nothing there. If the future is dropped, the next call sends the rest.
     pub async fn send(&mut self, answers: &mut BytesMut) -> io::Result<()> {
         match self {
             Socket::Plain(_, outbox) => outbox.send(answers).await,
             Socket::Tls(tls) => {
-                tls.write_all(answers).await?;
-                answers.clear();
+                tls.write_all_buf(answers).await?;
                 tls.flush().await
             }
         }

@@ -116,6 +116,7 @@ pub(super) const ENTRIES: &[Entry] = &[
     set("pg_partition_tree", |cx, x, emit| rows(cx, "pg_partition_tree", x, emit)),
     set("pg_partition_ancestors", |cx, x, emit| rows(cx, "pg_partition_ancestors", x, emit)),
     set("pg_get_publication_tables", |cx, x, emit| rows(cx, "pg_get_publication_tables", x, emit)),
+    set("pg_get_publication_tables_of_18", |cx, x, emit| rows(cx, "pg_get_publication_tables", x, emit)),
     s("pg_partition_root", |cx, x| cx.catalog.system_function("pg_partition_root", x).unwrap_or_else(|| Err(no_catalog()))),
 ];
 

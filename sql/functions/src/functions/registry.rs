@@ -14,6 +14,7 @@ use std::sync::LazyLock;
 use rustc_hash::FxHashMap;
 
 use super::{FunctionBody, FunctionDef, Volatility};
+use crate::types::release::Release;
 use crate::types::{DataType, own};
 
 /// What a comparison operator asks; the planner knows which of them an index can answer.
@@ -272,7 +273,9 @@ pub fn all_operators() -> impl Iterator<Item = &'static OperatorDef> {
 pub fn functions_named(name: &str) -> &'static [FunctionDef] {
     // A function that needs an extension shares its name only with others of that extension, or takes a type of it.
     let installed = REGISTRY.by_name.get(name).filter(|(first, _)| is_installed(REGISTRY.functions[*first].oid));
-    installed.map_or(&[], |(a, b)| &REGISTRY.functions[*a..*b])
+    let all = installed.map_or(&[][..], |(a, b)| &REGISTRY.functions[*a..*b]);
+    // Release 18 replaces the older form of this function, which has one column less.
+    if name == "pg_get_publication_tables" && Release::is_18() { &all[1..] } else { all }
 }
 
 /// Whether the function with this OID came with PostgreSQL 16, 17 or 18.

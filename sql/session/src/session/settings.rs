@@ -24,8 +24,8 @@ pub use identity::{Identity, Role};
 pub use presets::PRESETS;
 pub use privileged::must_be_allowed;
 pub use upkeep::refuse_of_server;
-pub(super) use values::{boolean, identifier_list};
-use values::{invalid, kibibytes, millis, normalise, read_only, show_blocks, show_kibibytes, show_millis};
+pub(super) use values::{boolean, identifier_list, millis};
+use values::{invalid, kibibytes, normalise, read_only, show_blocks, show_kibibytes, show_millis};
 
 use super::transaction::level_named;
 use crate::encoding::Encoding;
@@ -349,6 +349,7 @@ pub const SETTINGS: &[Setting] = &[
     s("transaction_read_only", "off", Kind::Bool, "If on, the open transaction cannot write."),
     s("transaction_timeout", "0", Kind::Millis, "Ends a session whose transaction has been open this long."),
     s("transform_null_equals", "off", Kind::Fixed, "Reads \"expr = NULL\" as \"expr IS NULL\"."),
+    s("wal_sender_timeout", "1min", Kind::Millis, "Ends a change stream whose consumer sends nothing for this long, and frees its slot."),
     s(
         "work_mem",
         "65536",

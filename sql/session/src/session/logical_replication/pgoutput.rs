@@ -1,4 +1,4 @@
-//! The messages of PostgreSQL's logical replication: version 1 of `pgoutput` with values as text, and the frames that carry it.
+//! The messages of PostgreSQL's logical replication: version 1 of `pgoutput`, and the frames that carry it.
 
 use bytes::{Buf, BufMut, Bytes};
 pub use meridian_sql_ddl::subscription_options::Lsn;
@@ -15,6 +15,8 @@ pub enum Value {
     Unchanged,
     /// Its text form, in UTF-8.
     Text(Bytes),
+    /// Its binary form. Only a consumer that asks for it gets it; subscriptions do not, so it is never decoded.
+    Binary(Bytes),
 }
 
 /// A column of a [`Relation`].
@@ -226,10 +228,10 @@ fn put_row(out: &mut Vec<u8>, tag: u8, values: &[Value]) {
         match value {
             Value::Null => out.put_u8(b'n'),
             Value::Unchanged => out.put_u8(b'u'),
-            Value::Text(text) => {
-                out.put_u8(b't');
-                out.put_u32(text.len() as u32);
-                out.extend_from_slice(text);
+            Value::Text(bytes) | Value::Binary(bytes) => {
+                out.put_u8(if matches!(value, Value::Text(_)) { b't' } else { b'b' });
+                out.put_u32(bytes.len() as u32);
+                out.extend_from_slice(bytes);
             }
         }
     }

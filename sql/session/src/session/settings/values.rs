@@ -223,7 +223,7 @@ fn split_unit(value: &str) -> Option<(f64, &str)> {
     Some((value[..end].parse().ok()?, value[end..].trim()))
 }
 
-pub(super) fn millis(value: &str) -> Option<u64> {
+pub(in crate::session) fn millis(value: &str) -> Option<u64> {
     let (number, unit) = split_unit(value)?;
     let factor = match unit {
         "" | "ms" => 1.0,

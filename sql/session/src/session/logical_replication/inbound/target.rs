@@ -293,7 +293,7 @@ impl Target {
         for (column, value) in self.zip(old)?.filter(|(column, _)| column.is_key) {
             let cast = if self.has_duplicates && !COMPARED_DIRECTLY.contains(&column.ty) { "::text" } else { "" };
             match value {
-                Value::Text(_) => {
+                Value::Text(_) | Value::Binary(_) => {
                     statement.sql.extend([" AND ", &column.quoted, cast, " = "]);
                     statement.parameter(column, value);
                     statement.sql.push_str(cast);

@@ -10,6 +10,7 @@ use meridian_txn::api::{KvTxn, LockWait};
 
 use super::super::pgoutput::Lsn;
 use super::super::{REPLICATION_PARAMETER, reader};
+use super::encoder::Format;
 use super::slots::{self, HANDOVER, consumed_at, position_after};
 use super::source::Selection;
 use super::stream::ChangeStream;
@@ -63,21 +64,21 @@ fn snapshot_action(options: &Options) -> Result<&str> {
 }
 
 /// What the options of `pgoutput` select. Those that only permit more kinds of messages need none to be sent.
-fn selection(options: &Options) -> Result<Selection> {
-    let mut selection = None;
+fn selection(options: &Options) -> Result<(Selection, Format)> {
+    let (mut selection, mut format) = (None, Format::Text);
     for (name, value) in options {
         match (name.as_str(), value.as_str()) {
             ("proto_version", "1" | "2" | "3" | "4") | ("streaming", "parallel") | ("origin", "any") => {}
             ("streaming" | "two_phase" | "messages", _) => _ = boolean_option(name, value)?,
-            ("binary", _) if !boolean_option(name, value)? => {}
-            ("binary" | "origin" | "proto_version", _) => return Err(SqlError::unsupported(format!("pgoutput with {name} '{value}'"))),
+            ("binary", _) => format = if boolean_option(name, value)? { Format::Binary } else { Format::Text },
+            ("origin" | "proto_version", _) => return Err(SqlError::unsupported(format!("pgoutput with {name} '{value}'"))),
             ("publication_names", _) => selection = Some(Selection::Publications(syntax::names(value)?)),
             ("all_tables", "true") => selection = Some(Selection::AllTables),
             ("all_tables", "roots") => selection = Some(Selection::AllRoots),
             _ => return invalid(format!("unrecognized pgoutput option: {name}")),
         }
     }
-    selection.map_or_else(|| invalid("option \"publication_names\" missing"), Ok)
+    selection.map_or_else(|| invalid("option \"publication_names\" missing"), |selection| Ok((selection, format)))
 }
 
 async fn send_row(names: [&str; 4], row: [Datum; 4], sink: &mut dyn ResultSink) -> Result<()> {
@@ -196,14 +197,14 @@ impl Session {
     }
 
     /// Without a slot, the stream begins at `from`, or now if that is 0.
-    async fn start_stream(&mut self, slot: Option<String>, from: Lsn, selection: Selection) -> Result<ChangeStream> {
+    async fn start_stream(&mut self, slot: Option<String>, from: Lsn, output: (Selection, Format)) -> Result<ChangeStream> {
         if self.status() != TransactionStatus::Idle {
             return Err(SqlError::new(SqlState::ACTIVE_SQL_TRANSACTION, "START_REPLICATION cannot run inside a transaction block"));
         }
         if !matches!(self.env.settings.get("client_encoding")?.as_str(), "UTF8" | "SQL_ASCII") {
             return Err(SqlError::unsupported("logical replication in another client encoding than UTF8"));
         }
-        if let Selection::Publications(names) = &selection {
+        if let Selection::Publications(names) = &output.0 {
             let definitions = Definitions::in_database(&self.db.catalog.latest(), self.database)?;
             names.iter().try_for_each(|name| definitions.publication(name).map(|_| ()))?;
         }
@@ -223,6 +224,6 @@ impl Session {
         if after > now.plus(std::time::Duration::from_secs(5)) {
             return invalid(format!("position {from} is in the future"));
         }
-        ChangeStream::open(self, selection, after, slot).await
+        ChangeStream::open(self, output, after, slot).await
     }
 }

@@ -27,7 +27,7 @@ use crate::session::Database;
 use crate::session::background::now_micros;
 use crate::system_catalog::Lookup;
 use crate::types::own::{self, Seen};
-use crate::types::{DataType, Io, limits, to_text};
+use crate::types::{DataType, Datum, Io, limits, to_text, write_binary};
 
 /// Frames are handed over in batches of about this size.
 const BATCH_BYTES: usize = 64 << 10;
@@ -48,11 +48,44 @@ impl Types {
         let lookup = Arc::new(Lookup::new(catalog.clone(), database).for_session(view));
         Types { catalog: catalog.clone(), seen: Seen::of(lookup.clone()), lookup }
     }
+
+    /// Describes a user's type. As in PostgreSQL, a domain has the name of its base type, and `pg_catalog` is an empty name.
+    fn message(&self, ty: DataType) -> Option<Message> {
+        let (oid, base) = (self.catalog.own_type(ty)?.ty.0, own::within_now(&self.seen, || ty.base()));
+        let element = own::within_now(&self.seen, || base.element());
+        let own = |ty: DataType| self.catalog.own_type(ty).map(|own| (own.schema, own.name.clone()));
+        let (schema, name) = match own(base).or_else(|| own(element?).map(|(schema, name)| (schema, format!("_{name}")))) {
+            Some((schema, name)) => (self.catalog.schemas.get(&schema).map(|schema| schema.name.clone()).unwrap_or_default(), name),
+            None => (String::new(), base.typname().to_owned()),
+        };
+        Some(Message::Type(oid, schema, name))
+    }
+}
+
+/// The form in which a consumer gets values.
+#[derive(Clone, Copy)]
+pub(super) enum Format {
+    Text,
+    Binary,
+}
+
+impl Format {
+    fn value(self, datum: &Datum, ty: DataType, io: Io<'_>) -> Result<Value> {
+        // PostgreSQL has no binary form for privileges, and sends them as text.
+        let has_binary_form = || ty.stored().element().unwrap_or(ty.stored()) != DataType::ACLITEM;
+        if matches!(self, Format::Binary) && has_binary_form() {
+            let (_claim, mut bytes) = (limits::reserve_binary_form(datum)?, Vec::new());
+            write_binary(datum, ty, &mut bytes);
+            return Ok(Value::Binary(bytes.into()));
+        }
+        limits::reserve_text_form(datum).map(|_claim| Value::Text(to_text(datum, ty, io).into()))
+    }
 }
 
 pub(super) struct Encoder {
     database: Arc<Database>,
     view: Arc<SessionView>,
+    format: Format,
     cancel: CancelToken,
     frames: mpsc::Sender<Vec<Bytes>>,
     batch: Vec<Bytes>,
@@ -68,8 +101,13 @@ fn micros(at: Timestamp) -> i64 {
 }
 
 impl Encoder {
-    pub fn new(database: Arc<Database>, view: Arc<SessionView>, cancel: CancelToken, frames: mpsc::Sender<Vec<Bytes>>) -> Self {
-        Encoder { database, view, cancel, frames, batch: Vec::new(), batch_bytes: 0, open: None, described: BTreeMap::new() }
+    pub fn new(
+        database: Arc<Database>,
+        (view, format): (Arc<SessionView>, Format),
+        cancel: CancelToken,
+        frames: mpsc::Sender<Vec<Bytes>>,
+    ) -> Self {
+        Encoder { database, view, format, cancel, frames, batch: Vec::new(), batch_bytes: 0, open: None, described: BTreeMap::new() }
     }
 
     pub async fn change(&mut self, change: Change, types: &Types) -> Result<()> {
@@ -153,7 +191,7 @@ impl Encoder {
             let columns = datums.iter().zip(&source.columns).zip(&source.relation.columns);
             let value = columns.map(|((datum, id), column)| match datum.is_null() || !wanted.contains(id) {
                 true => Ok(Value::Null),
-                false => limits::reserve_text_form(datum).map(|_claim| Value::Text(to_text(datum, DataType(column.ty), io).into())),
+                false => self.format.value(datum, DataType(column.ty), io),
             });
             value.collect()
         })
@@ -192,9 +230,8 @@ impl Encoder {
         if known.is_some_and(|known| Arc::ptr_eq(&known, source) || known.relation == source.relation) {
             return;
         }
-        for ty in source.relation.columns.iter().filter_map(|column| types.catalog.own_type(DataType(column.ty))) {
-            let schema = types.catalog.schemas.get(&ty.schema).map(|schema| schema.name.clone()).unwrap_or_default();
-            self.put(&Frame::Data(Lsn(0), Message::Type(ty.ty.0, schema, ty.name.clone())));
+        for message in source.relation.columns.iter().filter_map(|column| types.message(DataType(column.ty))) {
+            self.put(&Frame::Data(Lsn(0), message));
         }
         self.put(&Frame::Data(Lsn(0), Message::Relation(source.relation.clone())));
     }

@@ -54,7 +54,7 @@ type KeyPair = [Key; 2];
 fn hash<'v>(values: impl Iterator<Item = &'v Value>) -> u128 {
     let mut hasher = Sha256::new();
     for value in values {
-        let text = if let Value::Text(text) = value { Some(text) } else { None };
+        let text = if let Value::Text(text) | Value::Binary(text) = value { Some(text) } else { None };
         hasher.update(text.map_or(u64::MAX, |text| text.len() as u64).to_be_bytes());
         text.into_iter().for_each(|text| hasher.update(text));
     }

@@ -1,7 +1,7 @@
 //! Polls for committed changes, and decodes each with the catalog of its commit.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use super::super::pgoutput::{Frame, Lsn};
 use super::super::reader;
-use super::encoder::{Encoder, Types};
+use super::encoder::{Encoder, Format, Types};
 use super::schema_change::SchemaChange;
 use super::slots::{self, position_after};
 use super::source::{Selection, Sources};
@@ -27,6 +27,7 @@ use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::SessionView;
 use crate::session::background::now_micros;
+use crate::session::settings::millis;
 use crate::session::{Database, Session};
 use crate::types::own;
 
@@ -35,13 +36,24 @@ const POLL_EVERY: Duration = Duration::from_millis(200);
 const POLL_LAG: Duration = Duration::from_millis(50);
 /// How often an idle stream tells its position, and how often a slot's row is written.
 const REPORT_EVERY: Duration = Duration::from_secs(1);
-/// How often a stream that is busy with a large window shows that it is alive, and asks for feedback.
+/// How often a stream asks a silent consumer for feedback, unless its timeout is short.
 const PING_EVERY: Duration = Duration::from_secs(10);
 
 /// The changes for one consumer, after `START_REPLICATION`.
 pub struct ChangeStream {
     reader: Box<ChangeReader>,
     slot: Option<(String, ObjectLocks)>,
+    format: Format,
+    timeout: Option<Duration>,
+}
+
+/// What the tasks of a stream share.
+struct Link<'l> {
+    database: &'l Database,
+    frames: mpsc::Sender<Vec<Bytes>>,
+    /// The position that a keepalive may report.
+    sent: AtomicU64,
+    has_feedback: AtomicBool,
 }
 
 struct ChangeReader {
@@ -68,7 +80,7 @@ fn explain(error: SqlError) -> SqlError {
 impl ChangeStream {
     pub(super) async fn open(
         session: &mut Session,
-        selection: Selection,
+        (selection, format): (Selection, Format),
         after: Timestamp,
         slot: Option<(String, ObjectLocks)>,
     ) -> Result<Self> {
@@ -77,54 +89,71 @@ impl ChangeStream {
         let types = Types::of(&catalog, of, &view);
         let sources = own::within_now(&types.seen, || Sources::of(catalog, of, &selection, None))?;
         let cancel = session.cancel.with_deadline(None);
-        Ok(ChangeStream { reader: Box::new(ChangeReader { database, of, view, cancel, selection, sources, types, after }), slot })
+        let timeout = millis(&session.env.settings.get("wal_sender_timeout")?).filter(|millis| *millis > 0).map(Duration::from_millis);
+        let reader = Box::new(ChangeReader { database, of, view, cancel, selection, sources, types, after });
+        Ok(ChangeStream { reader, slot, format, timeout })
+    }
+
+    /// `wal_sender_timeout`: the caller ends the stream when the consumer has sent nothing for this long.
+    pub fn timeout(&self) -> Option<Duration> {
+        self.timeout
     }
 
     /// Sends the contents of CopyData messages to `frames`, and takes the consumer's from `feedback`, until that is closed.
     pub async fn run(mut self, frames: mpsc::Sender<Vec<Bytes>>, feedback: mpsc::Receiver<Bytes>) -> Result<()> {
         let (database, cancel) = (self.reader.database.clone(), self.reader.cancel.clone());
-        let (sent, slot) = (AtomicU64::new(position_after(self.reader.after)), self.slot.as_ref().map(|(name, _)| name.as_str()));
-        let mut encoder = Encoder::new(database.clone(), self.reader.view.clone(), cancel.clone(), frames.clone());
-        let both = async {
+        let mut encoder = Encoder::new(database.clone(), (self.reader.view.clone(), self.format), cancel.clone(), frames.clone());
+        let link = Link { database: &database, frames, sent: position_after(self.reader.after).into(), has_feedback: false.into() };
+        let slot = self.slot.as_ref().map(|(name, _)| name.as_str());
+        // A request goes out after one or two silent periods, so the consumer has half of the timeout for its answer.
+        let ping_every = self.timeout.map_or(PING_EVERY, |timeout| PING_EVERY.min(timeout / 4));
+        let all = async {
             tokio::select! {
                 biased;
-                outcome = follow_feedback(&database, slot, &sent, &frames, feedback) => outcome,
-                outcome = self.reader.poll_forever(&mut encoder, &sent) => outcome.map_err(explain),
+                outcome = link.follow_feedback(slot, feedback) => outcome,
+                outcome = self.reader.poll_forever(&mut encoder, &link.sent) => outcome.map_err(explain),
+                never = link.ping_forever(ping_every) => never,
             }
         };
-        cancel.run(Box::pin(both)).await?
+        cancel.run(Box::pin(all)).await?
     }
 }
 
-/// Moves the slot as the consumer confirms changes. `sent` is the position that may be told in a keepalive.
-async fn follow_feedback(
-    database: &Database,
-    slot: Option<&str>,
-    sent: &AtomicU64,
-    frames: &mpsc::Sender<Vec<Bytes>>,
-    mut feedback: mpsc::Receiver<Bytes>,
-) -> Result<()> {
-    let (mut confirmed, mut stored, mut next_store, mut next_ping) = (0, 0, Instant::now(), Instant::now() + PING_EVERY);
-    // A full queue means that the consumer has frames to read anyway.
-    let keepalive = |wants_answer| {
-        drop(frames.try_send(vec![Frame::Keepalive(Lsn(sent.load(Ordering::Relaxed)), wants_answer).encode(now_micros(database))]))
-    };
-    loop {
-        let received = tokio::time::timeout(REPORT_EVERY, feedback.recv()).await;
-        let is_closed = matches!(received, Ok(None));
-        if let Some(Frame::Feedback(position, wants_answer)) = received.ok().flatten().map(Frame::decode).transpose()? {
-            (confirmed, next_ping) = (confirmed.max(position.0.min(database.kv.now().as_raw())), Instant::now() + PING_EVERY);
-            wants_answer.then(|| keepalive(false));
+impl Link<'_> {
+    fn keepalive(&self, wants_answer: bool) -> Vec<Bytes> {
+        vec![Frame::Keepalive(Lsn(self.sent.load(Ordering::Relaxed)), wants_answer).encode(now_micros(self.database))]
+    }
+
+    /// Asks a silent consumer for feedback. The request waits for its turn, so it also reaches a consumer that is behind.
+    async fn ping_forever(&self, period: Duration) -> Result<()> {
+        loop {
+            sleep(period).await;
+            if !self.has_feedback.swap(false, Ordering::Relaxed) {
+                _ = self.frames.send(self.keepalive(true)).await;
+            }
         }
-        if Instant::now() >= next_ping {
-            keepalive(true);
-            next_ping = Instant::now() + PING_EVERY;
-        }
-        if let Some(slot) = slot.filter(|_| confirmed > stored && (is_closed || Instant::now() >= next_store)) {
-            (stored, next_store) = (slots::advance(database, slot, confirmed).await?, Instant::now() + REPORT_EVERY);
-        }
-        if is_closed {
-            return Ok(());
+    }
+
+    /// Moves the slot as the consumer confirms changes.
+    async fn follow_feedback(&self, slot: Option<&str>, mut feedback: mpsc::Receiver<Bytes>) -> Result<()> {
+        let (mut confirmed, mut stored, mut next_store) = (0, 0, Instant::now());
+        loop {
+            let received = tokio::time::timeout(REPORT_EVERY, feedback.recv()).await;
+            let is_closed = matches!(received, Ok(None));
+            if let Some(Frame::Feedback(position, wants_answer)) = received.ok().flatten().map(Frame::decode).transpose()? {
+                confirmed = confirmed.max(position.0.min(self.database.kv.now().as_raw()));
+                self.has_feedback.store(true, Ordering::Relaxed);
+                if wants_answer {
+                    // A full queue means that the consumer has frames to read anyway.
+                    _ = self.frames.try_send(self.keepalive(false));
+                }
+            }
+            if let Some(slot) = slot.filter(|_| confirmed > stored && (is_closed || Instant::now() >= next_store)) {
+                (stored, next_store) = (slots::advance(self.database, slot, confirmed).await?, Instant::now() + REPORT_EVERY);
+            }
+            if is_closed {
+                return Ok(());
+            }
         }
     }
 }

@@ -1,0 +1,91 @@
+//! What consumers of a change stream ask for: binary values, a timeout, and the functions that subscribers call.
+
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use meridian_tests::differential::servers::Meridian;
+use meridian_tests::process::Scratch;
+
+use crate::logical_replication::{At, logical_postgres, program};
+
+const PUBLISH: &str = "CREATE PUBLICATION p FOR ALL TABLES";
+const CREATE_SLOT: &str = "SELECT pg_create_logical_replication_slot('s', 'pgoutput')";
+
+fn consumer(at: At) -> Command {
+    let mut command = program("pg_recvlogical");
+    command.args(["-d", &at.url(), "-S", "s", "--start", "-n", "-o", "proto_version=1", "-o", "publication_names=p"]);
+    command
+}
+
+#[test]
+fn binary_values_and_the_names_of_types_are_those_of_postgresql() -> Result<()> {
+    let (servers, scratch) = ((logical_postgres()?, Meridian::start()?), Scratch::new("binary")?);
+    let (postgres, meridian) = (At(servers.0.port), At(servers.1.port));
+    let schema = "CREATE TYPE mood AS ENUM ('low', 'high'); CREATE DOMAIN cents AS bigint; CREATE DOMAIN feeling AS mood;
+        CREATE TABLE t (id int PRIMARY KEY, c cents, f feeling, n numeric, j jsonb, a text[], at timestamptz, b bytea, none text)";
+    let insert = "INSERT INTO t VALUES (1, 2, 'high', -1.50, '{\"a\": 1}', '{x,NULL}', '2020-02-29 12:00+01', '\\x00ff', NULL)";
+    for side in [postgres, meridian] {
+        [schema, PUBLISH, CREATE_SLOT, insert].iter().try_for_each(|sql| side.run(sql))?;
+    }
+    let (until, file) = (meridian.ask("SELECT pg_current_wal_lsn()")?, scratch.path().join("received"));
+    ensure!(consumer(meridian).args(["-o", "binary=true", "-E", &until, "-f"]).arg(&file).status()?.success());
+    let received: String = std::fs::read(&file)?.iter().map(|byte| format!("{byte:02x}")).collect();
+    // Both kinds of messages begin with an OID, which differs.
+    let expected = postgres.ask(
+        "SELECT encode(substr(data, 6), 'hex') FROM pg_logical_slot_peek_binary_changes('s', NULL, NULL, 'proto_version', '1',
+            'publication_names', 'p', 'binary', 'true') WHERE chr(get_byte(data, 0)) IN ('Y', 'I')",
+    )?;
+    assert_eq!(expected.split(' ').count(), 3);
+    expected.split(' ').for_each(|message| assert!(received.contains(message), "{message} is not in {received}"));
+    Ok(())
+}
+
+struct KilledOnDrop(Child);
+
+impl Drop for KilledOnDrop {
+    fn drop(&mut self) {
+        _ = self.0.kill().and_then(|()| self.0.wait());
+    }
+}
+
+#[test]
+fn a_consumer_keeps_its_slot_while_it_answers_and_loses_it_when_it_freezes() -> Result<()> {
+    let node = Meridian::start()?;
+    let (at, is_active) = (At(node.port), "SELECT active FROM pg_replication_slots");
+    ["CREATE TABLE t (id int PRIMARY KEY, v text)", PUBLISH, CREATE_SLOT].iter().try_for_each(|sql| at.run(sql))?;
+    // With these flags it sends feedback only when it is asked.
+    let mut command = consumer(at);
+    command.args(["-s", "0", "-F", "0", "-f", "-"]).env("PGOPTIONS", "-c wal_sender_timeout=4s").stdout(Stdio::null());
+    let child = KilledOnDrop(command.spawn()?);
+    at.wait_for(is_active, "t")?;
+    std::thread::sleep(Duration::from_secs(5));
+    assert_eq!(at.ask(is_active)?, "t");
+
+    // The socket's buffers are full before the timeout, so the server cannot send its request.
+    at.run("BEGIN; INSERT INTO t SELECT g, repeat('x', 1000000) FROM generate_series(1, 40) g; COMMIT")?;
+    ensure!(Command::new("kill").args(["-STOP", &child.0.id().to_string()]).status()?.success());
+    at.wait_for(is_active, "f")
+}
+
+#[test]
+fn a_subscriber_of_release_18_gets_the_tables_of_all_its_publications() -> Result<()> {
+    let node = Meridian::start()?;
+    let at = At(node.port);
+    at.run(
+        "CREATE TABLE t (a int, b int, c int); CREATE TABLE whole (id int) PARTITION BY LIST (id); CREATE TABLE part PARTITION OF whole DEFAULT;
+        CREATE PUBLICATION leaves FOR TABLE t (a, c), whole; CREATE PUBLICATION roots FOR TABLE whole WITH (publish_via_partition_root)",
+    )?;
+    let of_18 = |sql: &str| at.ask(&format!("SET postgresql_version = 18; {sql}"));
+    let tables = |names: &str| {
+        of_18(&format!(
+            "SELECT relid::regclass::text, attrs FROM (SELECT (pg_get_publication_tables(VARIADIC array_agg(pubname::text))).*
+            FROM pg_publication WHERE pubname IN ({names})) t ORDER BY 1"
+        ))
+    };
+    assert_eq!(tables("'leaves'")?, "part|1 t|1 3");
+    assert_eq!(tables("'leaves', 'roots'")?, "t|1 3 whole|1");
+    assert_eq!(of_18("SELECT pubid = p.oid FROM pg_publication p, pg_get_publication_tables(pubname) WHERE pubname = 'roots'")?, "t");
+    assert_eq!(at.ask("SELECT attrs FROM pg_get_publication_tables('roots')")?, "NULL");
+    Ok(())
+}
