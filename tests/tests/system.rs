@@ -37,6 +37,7 @@ mod local_cluster;
 mod logical_replication;
 mod lost_majority;
 mod lost_region;
+mod migrate;
 #[path = "monitoring/main.rs"]
 mod monitoring;
 mod nodes;

@@ -5,15 +5,20 @@ use meridian_client::gateway::explain;
 use meridian_sql::ddl::quote;
 
 use super::schema::{Schema, summary};
-use super::{Migration, Side};
+use super::side::Side;
+use super::source_tables::{IS_OF_EXTENSION, source_tables};
+use super::{Migration, rights};
 
 /// The relations of users, as `c`.
 const RELATIONS: &str =
     "FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE nspname !~ '^pg_' AND nspname <> 'information_schema'";
 
-/// PostgreSQL refuses UPDATE and DELETE on a published table without a replica identity.
-const LACKS_IDENTITY: &str =
-    "relkind = 'r' AND relpersistence = 'p' AND relreplident <> 'f' AND pg_get_replica_identity_index(c.oid) IS NULL";
+/// What the source and its role lack. Amazon RDS grants replication through a role, in place of the attribute.
+const SOURCE_BLOCKERS: &str = "SELECT 'set wal_level = logical in PostgreSQL, and restart it' WHERE current_setting('wal_level') <> 'logical' \
+    UNION ALL SELECT format('role %I needs the attribute REPLICATION in PostgreSQL', rolname) FROM pg_roles WHERE rolname = current_user \
+        AND NOT rolsuper AND NOT rolreplication AND NOT coalesce(pg_has_role(to_regrole('rds_replication'), 'USAGE'), false) \
+    UNION ALL SELECT format('role %I needs CREATE on the database in PostgreSQL', current_user) \
+        WHERE NOT has_database_privilege(current_database(), 'CREATE')";
 
 #[derive(Default)]
 pub(super) struct Report {
@@ -32,19 +37,22 @@ impl Report {
     }
 }
 
-/// Takes the statements that fail out of `schema`.
-pub(super) async fn report(migration: &Migration, schema: &mut Schema, only_checks: bool) -> Result<Report> {
-    let (source, target, mut report) = (&migration.source, &migration.target, Report::default());
-    let of_source = [
-        "SELECT 'PostgreSQL must be release 15 or later' WHERE current_setting('server_version_num')::int < 150000".to_owned(),
-        "SELECT 'set wal_level = logical in PostgreSQL, and restart it' WHERE current_setting('wal_level') <> 'logical'".to_owned(),
-        format!(
-            "SELECT format('%s has no primary key; run: ALTER TABLE %1$s REPLICA IDENTITY FULL', c.oid::regclass) {RELATIONS} AND {LACKS_IDENTITY}"
-        ),
-    ];
-    for query in of_source {
-        report.blockers.extend(source.column(&query).await?);
-    }
+/// What must be fixed at the source. `pg_dump` would fail on some of it.
+pub(super) async fn source_report(source: &Side) -> Result<Report> {
+    let too_old = "SELECT 'PostgreSQL must be release 15 or later' WHERE current_setting('server_version_num')::int < 150000";
+    let mut blockers = source.column(&format!("{too_old} UNION ALL {SOURCE_BLOCKERS}")).await?;
+    blockers.extend(source_tables(source).await?.into_iter().filter_map(|table| table.obstacle));
+    let unreadable = format!(
+        "SELECT format('the sequence %s cannot be read; run: GRANT SELECT ON %1$s TO %I', c.oid::regclass, current_user) {RELATIONS} \
+        AND relkind = 'S' AND NOT has_table_privilege(c.oid, 'SELECT') AND NOT {IS_OF_EXTENSION}"
+    );
+    blockers.extend(source.column(&unreadable).await?);
+    Ok(Report { blockers, ..Report::default() })
+}
+
+/// Completes the report, and takes the statements that fail out of `schema`.
+pub(super) async fn report(migration: &Migration, schema: &mut Schema, mut report: Report, only_checks: bool) -> Result<Report> {
+    let (source, target) = (&migration.source, &migration.target);
     if !(only_checks && migration.has_subscription().await?) {
         report.blockers.extend(target.column(&format!("SELECT 'the database in Meridian is not empty' {RELATIONS} LIMIT 1")).await?);
         report
@@ -55,6 +63,10 @@ pub(super) async fn report(migration: &Migration, schema: &mut Schema, only_chec
         "SELECT format('the rows of the unlogged table %s', c.oid::regclass) {RELATIONS} AND relkind = 'r' AND relpersistence = 'u'"
     );
     report.unsupported.extend(source.column(&unlogged).await?);
+    let of_extensions = format!(
+        "SELECT format('the rows of %s, a table of an extension', c.oid::regclass) {RELATIONS} AND relkind = 'r' AND {IS_OF_EXTENSION}"
+    );
+    report.unsupported.extend(source.column(&of_extensions).await?);
     report.unsupported.extend(source.column("SELECT count(*) || ' large objects' FROM pg_largeobject_metadata HAVING count(*) > 0").await?);
     report.unsupported.extend(try_schema(migration, schema).await?);
     report.notes = notes(source, target).await?;
@@ -62,10 +74,7 @@ pub(super) async fn report(migration: &Migration, schema: &mut Schema, only_chec
 }
 
 async fn notes(source: &Side, target: &Side) -> Result<Vec<String>> {
-    let mut notes = source.column("SELECT format('role %I is a superuser in PostgreSQL; the migration does not make it one', rolname) FROM pg_roles WHERE rolsuper").await?;
-    let stored = "SELECT format('the stored settings %s are not moved', setconfig) FROM pg_db_role_setting \
-        WHERE setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))";
-    notes.extend(source.column(stored).await?);
+    let mut notes = rights::notes(source, target).await?;
     let order = "SELECT datcollate FROM pg_database WHERE datname = current_database()";
     let (there, here) = (source.column(order).await?.concat(), target.column(order).await?.concat());
     let is_by_bytes = |locale: &str| locale == "POSIX" || locale == "C" || locale.starts_with("C.");
@@ -78,24 +87,31 @@ async fn notes(source: &Side, target: &Side) -> Result<Vec<String>> {
 /// Roles belong to the whole cluster, so those that the trial needs are dropped again with its database.
 async fn try_schema(migration: &Migration, schema: &mut Schema) -> Result<Vec<String>> {
     let (target, scratch) = (&migration.target, format!("{}_check", migration.name));
-    target.rows(&format!("DROP DATABASE IF EXISTS {scratch} WITH (FORCE)")).await?;
-    target.rows(&format!("CREATE DATABASE {scratch} TEMPLATE template0")).await?;
-    let (trial, mut failures) = (Side::connect(target.gateway.clone().in_database(&scratch)).await?, Vec::new());
+    target.run(&format!("DROP DATABASE IF EXISTS {scratch} WITH (FORCE)")).await?;
+    target.run(&format!("CREATE DATABASE {scratch} TEMPLATE template0")).await?;
+    let (trial, mut failures) = (Side::connect(None, target.gateway.clone().in_database(&scratch)).await?, Vec::new());
     for statements in [&mut schema.roles, &mut schema.statements] {
-        for statement in std::mem::take(statements) {
-            match trial.client.batch_execute(&statement).await {
-                Ok(()) => statements.push(statement),
-                Err(error) if error.as_db_error().is_some() && !trial.client.is_closed() => {
-                    failures.push(format!("{}: {}", summary(&statement), explain(&error)));
-                }
-                Err(error) => return Err(error.into()),
-            }
-        }
+        keep_working(&trial, statements, String::clone, &mut failures).await?;
     }
+    keep_working(&trial, &mut schema.database, |statement| statement.for_database(&scratch), &mut failures).await?;
     drop(trial);
-    target.rows(&format!("DROP DATABASE {scratch} WITH (FORCE)")).await?;
+    target.run(&format!("DROP DATABASE {scratch} WITH (FORCE)")).await?;
     for role in &schema.role_names {
-        target.rows(&format!("DROP ROLE IF EXISTS {}", quote(role))).await?;
+        target.run(&format!("DROP ROLE IF EXISTS {}", quote(role))).await?;
     }
     Ok(failures)
+}
+
+/// Runs each statement. Those that fail move from `statements` to `failures`.
+async fn keep_working<T>(trial: &Side, statements: &mut Vec<T>, sql: impl Fn(&T) -> String, failures: &mut Vec<String>) -> Result<()> {
+    for statement in std::mem::take(statements) {
+        match trial.client.batch_execute(&sql(&statement)).await {
+            Ok(()) => statements.push(statement),
+            Err(error) if error.as_db_error().is_some() && !trial.client.is_closed() => {
+                failures.push(format!("{}: {}", summary(&sql(&statement)), explain(&error)));
+            }
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(())
 }

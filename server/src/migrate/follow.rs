@@ -15,7 +15,7 @@ const FAILING_MAX: Duration = Duration::from_secs(30);
 pub(super) struct Progress {
     pub state: String,
     pub tables: u64,
-    copied: u64,
+    pub copied: u64,
     error: String,
 }
 
