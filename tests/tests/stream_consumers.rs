@@ -89,3 +89,58 @@ fn a_subscriber_of_release_18_gets_the_tables_of_all_its_publications() -> Resul
     assert_eq!(at.ask("SELECT attrs FROM pg_get_publication_tables('roots')")?, "NULL");
     Ok(())
 }
+
+/// A call that returns changes of the slot `s`. `limits`: the position and the number of rows.
+pub(crate) fn changes(verb: &str, limits: &str, publications: &str) -> String {
+    format!("pg_logical_slot_{verb}_binary_changes('s', {limits}, 'proto_version', '1', 'publication_names', '{publications}')")
+}
+
+/// The first letter of each message, and the number of transactions.
+fn kinds(at: At, verb: &str, limits: &str) -> Result<String> {
+    let call = changes(verb, limits, "p");
+    at.ask(&format!("SELECT string_agg(chr(get_byte(data, 0)), ''), count(DISTINCT xid::text) FROM {call}"))
+}
+
+#[test]
+fn functions_return_and_consume_whole_transactions() -> Result<()> {
+    let servers = (logical_postgres()?, Meridian::start()?);
+    for at in [At(servers.0.port), At(servers.1.port)] {
+        let set_up = ["CREATE TABLE t (id int PRIMARY KEY, n int); CREATE ROLE guest", PUBLISH, CREATE_SLOT];
+        set_up.iter().chain(&["INSERT INTO t VALUES (1), (2)", "UPDATE t SET n = 1"]).try_for_each(|sql| at.run(sql))?;
+        let until_update = format!("'{}', NULL", at.ask("SELECT pg_current_wal_lsn()")?);
+        at.run("DELETE FROM t WHERE id = 1")?;
+        assert_eq!(kinds(at, "peek", "NULL, NULL")?, "BRIICBUUCBDC|3");
+        assert_eq!(kinds(at, "peek", "'0/0', 6")?, "BRIICBUUC|2");
+        assert_eq!(kinds(at, "get", "NULL, 1")?, "BRIIC|1");
+        assert_eq!(kinds(at, "get", &until_update)?, "BRUUC|1");
+        assert_eq!(kinds(at, "peek", "NULL, 0")?, "BRDC|1");
+        let all = changes("peek", "NULL, NULL", "p");
+        for (sql, state) in [
+            (format!("SET ROLE guest; SELECT {all}"), "42501"),
+            (format!("SELECT {}", all.replace("'s'", "'missing'")), "42704"),
+            (format!("SELECT {}", all.replace("'s'", "NULL")), "22004"),
+            (format!("SELECT {}", all.replace(", 'p'", "")), "0A000"),
+            (format!("SELECT {}", changes("get", "NULL, NULL", "missing")), "42704"),
+        ] {
+            assert_eq!(at.ask(&sql)?, state, "{sql}");
+        }
+        at.run(&format!("SELECT pg_replication_slot_advance('s', max(lsn)) FROM {all}"))?;
+        assert_eq!(kinds(at, "get", "NULL, NULL")?, "NULL|0");
+    }
+    Ok(())
+}
+
+#[cfg(debug_assertions)]
+#[test]
+fn a_statement_that_the_server_retries_gets_its_changes_again() -> Result<()> {
+    let node = Meridian::start_with_env(&[("MERIDIAN_FORCE_RETRIES", "1")])?;
+    let at = At(node.port);
+    at.run("CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE log (data bytea); CREATE PUBLICATION p FOR TABLE t")?;
+    ensure!(program("pg_recvlogical").args(["-d", &at.url(), "-S", "s", "--create-slot", "-P", "pgoutput"]).status()?.success());
+    at.run("INSERT INTO t VALUES (1)")?;
+    for _ in 0..2 {
+        at.run(&format!("INSERT INTO log SELECT data FROM {}", changes("get", "NULL, NULL", "p")))?;
+        assert_eq!(at.ask("SELECT count(*) FROM log")?, "4");
+    }
+    Ok(())
+}

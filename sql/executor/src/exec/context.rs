@@ -54,6 +54,17 @@ pub trait ExecutorFunctions: Send {
     /// Calls `function`; strictness has been seen to.
     async fn call(&mut self, function: &'static FunctionDef, args: &[Datum]) -> Result<Datum>;
 
+    /// Calls a set-returning `function` under the settings in `view`, and passes each row to `emit`.
+    async fn call_set(
+        &mut self,
+        function: &'static FunctionDef,
+        _args: &[Datum],
+        _view: Arc<SessionView>,
+        _emit: &mut (dyn FnMut(Vec<Datum>) -> Result<()> + Send),
+    ) -> Result<()> {
+        Err(SqlError::unsupported(format!("{}() here", function.name)))
+    }
+
     /// Runs a user's function. Its statements need the transaction, which the executor has borrowed and hands back in `borrowed`.
     async fn call_routine(&mut self, _call: RoutineCall<'_>, _borrowed: Borrowed<'_>) -> Result<Returned> {
         Err(SqlError::unsupported("a call of a user-defined function here"))

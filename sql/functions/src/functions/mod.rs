@@ -45,6 +45,7 @@ mod search;
 mod sets;
 mod shapes;
 mod sizes;
+mod slot_changes;
 pub mod sort_key;
 pub mod spread;
 pub mod sql_json;
@@ -70,6 +71,7 @@ pub use resolve::{ResolvedCall, ResolvedOperator, cast_by_function_name, packed_
 pub use search::token_dictionaries;
 pub use search::vector_of_texts;
 pub use sets::{EACH_ROW, ELEMENTS_WITH_BASE, LazyRows, ORDINALITY, lazy as lazy_rows};
+pub use slot_changes::reads_slot_changes;
 pub use strings::{quote_ident, quote_literal};
 pub use system::information_schema::TypeFacts;
 pub use system::{VERSION, count_row_ids_on_this_thread, version_text};
@@ -256,6 +258,7 @@ fn topics() -> Vec<&'static [args::Entry]> {
         search::VECTOR,
         hash::ENTRIES,
         partition::ENTRIES,
+        slot_changes::ENTRIES,
         pg18::ENTRIES,
         shapes::POINTS,
         shapes::LINES,

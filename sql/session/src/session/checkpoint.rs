@@ -1,7 +1,8 @@
 //! The state of a session that a rollback restores.
 //!
 //! `ROLLBACK TO` restores a [`TransactionState`]. A retry inside the server must be invisible, so it restores a [`Checkpoint`], which also has what
-//! outlasts a rollback in PostgreSQL: prepared statements, the positions of cursors, advisory locks of the session, `currval`, and the random seed.
+//! outlasts a rollback in PostgreSQL: prepared statements, the positions of cursors, advisory locks of the session, `currval`, the random seed,
+//! and the positions of the replication slots that it has read.
 //!
 //! The functions here destructure the session's types without `..`. A new field does not compile until it is saved, or listed as one that needs no saving.
 
@@ -44,6 +45,8 @@ pub(super) struct Checkpoint {
     statements: Arc<BTreeMap<String, Arc<Statement>>>,
     portals: Vec<PortalMark>,
     advisory: advisory::Mark,
+    /// How often the transaction had consumed changes of a replication slot.
+    slot_moves: usize,
     sequences: CurrentValues,
     rng: Rng,
     /// The state of `random()` after `setseed`.
@@ -143,6 +146,7 @@ impl Session {
             statements: statements.clone(),
             portals: portals.iter().map(|(name, portal)| PortalMark::of(name, portal)).collect(),
             advisory: functions.checkpoint(),
+            slot_moves: functions.slot_moves.mark(),
             sequences: sequences.current_values(),
             rng: rng.clone(),
             seeded: *view.seeded.0.lock(),
@@ -161,7 +165,7 @@ impl Session {
 
     /// Returns to a checkpoint, and drops the notices and warnings that wait to be sent. The caller has rolled the writes back.
     pub(super) async fn restore(&mut self, checkpoint: &Checkpoint) -> Result<()> {
-        let Checkpoint { transaction, statements, portals, advisory, sequences, rng, seeded } = checkpoint;
+        let Checkpoint { transaction, statements, portals, advisory, slot_moves, sequences, rng, seeded } = checkpoint;
         self.env.routines.notices = Default::default();
         let audited = self.restore_transaction(transaction);
         if !Arc::ptr_eq(statements, &self.statements) {
@@ -173,6 +177,7 @@ impl Session {
         self.env.rng = rng.clone();
         *self.env.view.seeded.0.lock() = *seeded;
         self.tell_of_rollback(audited).await;
+        self.env.functions.slot_moves.undo(&self.db, *slot_moves).await?;
         self.env.functions.restore(advisory).await
     }
 }

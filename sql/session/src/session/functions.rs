@@ -14,6 +14,7 @@ use super::cumulative::SessionStatistics;
 use super::database::Database;
 use super::forward::ProxyCall;
 use super::lending::Lent;
+use super::logical_replication::{Consumer, SlotMoves, read_changes};
 use super::notifications::Notifications;
 use super::peers::{Signal, Signalled};
 use super::settings::Settings;
@@ -62,6 +63,8 @@ pub struct SessionFunctions {
     blockers: Blockers,
     /// The transaction has changed `cron.job`.
     pub(super) changes_schedules: bool,
+    /// The replication slots whose changes the transaction has consumed.
+    pub(super) slot_moves: SlotMoves,
     uuids: UuidV7Sequence,
     uuid_rng: meridian_clock::Rng,
 }
@@ -90,6 +93,7 @@ impl SessionFunctions {
             system_user: None,
             proxy: None,
             changes_schedules: false,
+            slot_moves: SlotMoves::default(),
             uuids: UuidV7Sequence::default(),
             uuid_rng: db.new_generator("uuids"),
         }
@@ -111,6 +115,8 @@ impl SessionFunctions {
             changes: _, blockers: _, pending: _, warnings: _, lent: _, newer_catalog: _,
             // A retry counts in the statistics, and gets new UUIDs.
             statistics: _, uuids: _, uuid_rng: _,
+            // The checkpoint has a mark of its own for these.
+            slot_moves: _,
             // A needless reload does no harm.
             changes_schedules: _,
             // No statement changes these.
@@ -272,6 +278,22 @@ impl ExecutorFunctions for SessionFunctions {
             Some(lent) => lent.lock(sequence, self.lock_timeout, &self.db).await,
             None => Ok(()),
         }
+    }
+
+    async fn call_set(
+        &mut self,
+        function: &'static FunctionDef,
+        args: &[Datum],
+        view: Arc<SessionView>,
+        emit: &mut (dyn FnMut(Vec<Datum>) -> Result<()> + Send),
+    ) -> Result<()> {
+        if let Some(call) = &self.proxy {
+            call.check_function(function.name)?;
+        }
+        let encoding = self.settings.lock().get("client_encoding")?;
+        let consumer = Consumer::new(self.db.clone(), self.database, (view, &encoding), self.cancel.clone())?;
+        let moves = (function.name == "pg_logical_slot_get_binary_changes").then_some(&mut self.slot_moves);
+        Box::pin(read_changes(consumer, (self.role, self.pid), args, moves, emit)).await
     }
 
     async fn call(&mut self, function: &'static FunctionDef, args: &[Datum]) -> Result<Datum> {

@@ -224,6 +224,7 @@ impl Session {
 
     pub(super) fn new_transaction(&mut self, explicit: bool, options: &BeginOptions) -> OpenTransaction {
         self.leave_former_database();
+        self.env.functions.slot_moves = Default::default();
         let ready = self.env.settings.ready();
         let level = options.level.unwrap_or(ready.isolation);
         let isolation = isolation_named(level);

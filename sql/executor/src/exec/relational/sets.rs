@@ -15,7 +15,7 @@ use crate::exec::context::ExecContext;
 use crate::exec::memory::Reservation;
 use crate::exec::spill::RowStore;
 use crate::exec::{Operator, sequence, subquery, walk};
-use crate::functions::{EACH_ROW, FunctionBody, FunctionDef, LazyRows, MERIDIAN_CHECK_OID, ORDINALITY, lazy_rows};
+use crate::functions::{EACH_ROW, FunctionBody, FunctionDef, LazyRows, MERIDIAN_CHECK_OID, ORDINALITY, lazy_rows, reads_slot_changes};
 use crate::plan::expr::Expr;
 use crate::plan::node::{Node, Plan, ProjectSetExpr};
 use crate::types::{Array, DataType, Datum, Record};
@@ -32,6 +32,12 @@ async fn call_set(
     }
     let null = function.strict && args.iter().any(|a| matches!(a, Datum::Null));
     match function.body {
+        FunctionBody::Set { .. } if reads_slot_changes(function) => {
+            // A transaction that began again at another node would find the slot moved.
+            cx.txn.probe_leaseholder(false);
+            let cancel = cx.cancel.clone();
+            cancel.run(cx.functions.call_set(function, args, cx.session.clone(), emit)).await?
+        }
         FunctionBody::Set { rows, .. } => {
             if null {
                 return Ok(());

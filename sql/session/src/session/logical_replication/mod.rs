@@ -21,7 +21,7 @@ use meridian_txn::api::{Kv, KvError, KvTxn, LockMode, LockWait, ObjectLock, Obje
 pub use self::inbound::{Connector, Publisher, SUBSCRIPTIONS_MAX, TextRow};
 pub(super) use self::inbound::{run_subscription, subscription_fields, subscription_jobs, subscription_status};
 pub use self::outbound::ChangeStream;
-pub(super) use self::outbound::{ReplicationConnection, call_function, remove_slots_of, slot_statuses};
+pub(super) use self::outbound::{Consumer, ReplicationConnection, SlotMoves, call_function, read_changes, remove_slots_of, slot_statuses};
 use super::Database;
 use crate::error::Result;
 

@@ -122,6 +122,13 @@ impl Frame {
         Frame::take(&mut bytes).ok_or_else(|| SqlError::new(SqlState::PROTOCOL_VIOLATION, "invalid logical replication message"))
     }
 
+    /// The position and the encoded message of a [`Frame::Data`].
+    pub(super) fn split_data(mut bytes: Bytes) -> Option<(Lsn, Bytes)> {
+        bytes.try_get_u8().ok().filter(|tag| *tag == b'w')?;
+        let (position, _end, _time) = (take_lsn(&mut bytes)?, take_lsn(&mut bytes)?, bytes.try_get_i64().ok()?);
+        Some((position, bytes))
+    }
+
     fn take(input: &mut Bytes) -> Option<Frame> {
         let tag = input.try_get_u8().ok()?;
         let mut numbers = |count: usize| (0..count).map(|_| take_lsn(input)).collect::<Option<Vec<Lsn>>>();

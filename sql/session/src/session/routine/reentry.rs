@@ -104,6 +104,16 @@ impl ExecutorFunctions for Caller<'_> {
         self.session.env.functions.call(function, args).await
     }
 
+    async fn call_set(
+        &mut self,
+        function: &'static FunctionDef,
+        args: &[Datum],
+        view: Arc<SessionView>,
+        emit: &mut (dyn FnMut(Vec<Datum>) -> Result<()> + Send),
+    ) -> Result<()> {
+        self.session.env.functions.call_set(function, args, view, emit).await
+    }
+
     fn changed_settings(&mut self, seen: &Arc<SessionView>) -> Option<Arc<SessionView>> {
         let env = &self.session.env;
         env.functions.with_pending_changes(&env.view).or_else(|| (!Arc::ptr_eq(&env.view, seen)).then(|| env.view.clone()))

@@ -16,7 +16,6 @@ use super::source::Selection;
 use super::stream::ChangeStream;
 use super::syntax::{self, Command, Options};
 use crate::catalog::descriptor::RoleDescriptor;
-use crate::catalog::replication::Definitions;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::snapshot;
 use crate::rights::check::refused;
@@ -64,7 +63,7 @@ fn snapshot_action(options: &Options) -> Result<&str> {
 }
 
 /// What the options of `pgoutput` select. Those that only permit more kinds of messages need none to be sent.
-fn selection(options: &Options) -> Result<(Selection, Format)> {
+pub(super) fn selection(options: &Options) -> Result<(Selection, Format)> {
     let (mut selection, mut format) = (None, Format::Text);
     for (name, value) in options {
         match (name.as_str(), value.as_str()) {
@@ -200,13 +199,6 @@ impl Session {
     async fn start_stream(&mut self, slot: Option<String>, from: Lsn, output: (Selection, Format)) -> Result<ChangeStream> {
         if self.status() != TransactionStatus::Idle {
             return Err(SqlError::new(SqlState::ACTIVE_SQL_TRANSACTION, "START_REPLICATION cannot run inside a transaction block"));
-        }
-        if !matches!(self.env.settings.get("client_encoding")?.as_str(), "UTF8" | "SQL_ASCII") {
-            return Err(SqlError::unsupported("logical replication in another client encoding than UTF8"));
-        }
-        if let Selection::Publications(names) = &output.0 {
-            let definitions = Definitions::in_database(&self.db.catalog.latest(), self.database)?;
-            names.iter().try_for_each(|name| definitions.publication(name).map(|_| ()))?;
         }
         let (db, now) = (self.db.clone(), self.db.kv.now());
         let temporary = slot.as_ref().and_then(|name| self.temporary_slots().get_mut(name).map(|txn| txn.get_mut().read_timestamp()));

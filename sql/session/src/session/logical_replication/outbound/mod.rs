@@ -3,6 +3,7 @@
 //! ```text
 //!   syntax commands   IDENTIFY_SYSTEM, CREATE_REPLICATION_SLOT, START_REPLICATION, …
 //!   slots             positions that outlive connections, and the SQL functions for them
+//!   slot_changes      the SQL functions that return the changes of a slot
 //!   stream            polls for changes, and follows the catalog
 //!   source            a published table at one time: where its rows are, and how to decode them
 //!   window            the changes between two timestamps, with the rows that they replace, in the order of their commits
@@ -23,6 +24,7 @@ mod encoder;
 mod moved_rows;
 mod operations;
 mod schema_change;
+mod slot_changes;
 mod slots;
 mod sorted_changes;
 mod source;
@@ -34,9 +36,11 @@ mod window;
 mod writer_checks;
 
 pub(in crate::session) use self::commands::ReplicationConnection;
+pub(in crate::session) use self::slot_changes::{SlotMoves, read_changes};
 pub(super) use self::slots::protect_slots;
 pub(in crate::session) use self::slots::{call_function, remove_slots_of, slot_statuses};
 pub use self::stream::ChangeStream;
+pub(in crate::session) use self::stream::Consumer;
 use crate::cancel::CancelToken;
 use crate::error::Result;
 

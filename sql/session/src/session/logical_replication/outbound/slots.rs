@@ -110,12 +110,21 @@ pub(in crate::session) async fn remove_slots_of(database: Oid, txn: &mut dyn KvT
 
 /// Moves a slot to `position`, unless it is further. Returns where it is.
 pub(super) async fn advance(database: &Database, name: &str, position: u64) -> Result<u64> {
-    async fn write(txn: &mut dyn KvTxn, name: String, position: u64) -> Result<u64> {
+    move_slot(database, name, position, u64::max).await
+}
+
+/// Moves a slot back to `position`, unless it is before that.
+pub(super) async fn rewind(database: &Database, name: &str, position: u64) -> Result<u64> {
+    move_slot(database, name, position, u64::min).await
+}
+
+async fn move_slot(database: &Database, name: &str, position: u64, choose: fn(u64, u64) -> u64) -> Result<u64> {
+    async fn write(txn: &mut dyn KvTxn, name: String, position: u64, choose: fn(u64, u64) -> u64) -> Result<u64> {
         let mut slot: Slot = state::lock(txn, name.as_bytes()).await?.ok_or_else(|| missing(&name))?;
-        slot.confirmed = slot.confirmed.max(position);
+        slot.confirmed = choose(slot.confirmed, position);
         state::write(txn, name.as_bytes(), Some(&slot)).map(|()| slot.confirmed)
     }
-    database.catalog.internal(|txn| Box::pin(write(txn, name.to_owned(), position))).await
+    database.catalog.internal(|txn| Box::pin(write(txn, name.to_owned(), position, choose))).await
 }
 
 /// The cluster's identifier. The first caller draws it.

@@ -38,6 +38,8 @@ const POLL_LAG: Duration = Duration::from_millis(50);
 const REPORT_EVERY: Duration = Duration::from_secs(1);
 /// How often a stream asks a silent consumer for feedback, unless its timeout is short.
 const PING_EVERY: Duration = Duration::from_secs(10);
+/// Each window of a bounded read is so many times as long as the one before.
+const WINDOW_GROWTH: u32 = 4;
 
 /// The changes for one consumer, after `START_REPLICATION`.
 pub struct ChangeStream {
@@ -56,7 +58,25 @@ struct Link<'l> {
     has_feedback: AtomicBool,
 }
 
-struct ChangeReader {
+/// The session for which changes are decoded.
+pub(in crate::session) struct Consumer {
+    pub(super) database: Arc<Database>,
+    pub(super) of: Oid,
+    view: Arc<SessionView>,
+    cancel: CancelToken,
+}
+
+impl Consumer {
+    /// Fails if the session's client encoding would need a conversion.
+    pub fn new(database: Arc<Database>, of: Oid, (view, encoding): (Arc<SessionView>, &str), cancel: CancelToken) -> Result<Self> {
+        if !matches!(encoding, "UTF8" | "SQL_ASCII") {
+            return Err(SqlError::unsupported("logical replication in another client encoding than UTF8"));
+        }
+        Ok(Consumer { database, of, view, cancel })
+    }
+}
+
+pub(super) struct ChangeReader {
     database: Arc<Database>,
     of: Oid,
     view: Arc<SessionView>,
@@ -84,13 +104,10 @@ impl ChangeStream {
         after: Timestamp,
         slot: Option<(String, ObjectLocks)>,
     ) -> Result<Self> {
-        let (database, of, view) = (session.db.clone(), session.database, session.env.view.clone());
-        let catalog = database.catalog.snapshot_at(after).await.map_err(explain)?;
-        let types = Types::of(&catalog, of, &view);
-        let sources = own::within_now(&types.seen, || Sources::of(catalog, of, &selection, None))?;
-        let cancel = session.cancel.with_deadline(None);
+        let (view, encoding) = (session.env.view.clone(), session.env.settings.get("client_encoding")?);
+        let consumer = Consumer::new(session.db.clone(), session.database, (view, &encoding), session.cancel.with_deadline(None))?;
         let timeout = millis(&session.env.settings.get("wal_sender_timeout")?).filter(|millis| *millis > 0).map(Duration::from_millis);
-        let reader = Box::new(ChangeReader { database, of, view, cancel, selection, sources, types, after });
+        let reader = Box::new(ChangeReader::open(consumer, selection, after).await?);
         Ok(ChangeStream { reader, slot, format, timeout })
     }
 
@@ -102,7 +119,7 @@ impl ChangeStream {
     /// Sends the contents of CopyData messages to `frames`, and takes the consumer's from `feedback`, until that is closed.
     pub async fn run(mut self, frames: mpsc::Sender<Vec<Bytes>>, feedback: mpsc::Receiver<Bytes>) -> Result<()> {
         let (database, cancel) = (self.reader.database.clone(), self.reader.cancel.clone());
-        let mut encoder = Encoder::new(database.clone(), (self.reader.view.clone(), self.format), cancel.clone(), frames.clone());
+        let mut encoder = self.reader.encoder(self.format, frames.clone());
         let link = Link { database: &database, frames, sent: position_after(self.reader.after).into(), has_feedback: false.into() };
         let slot = self.slot.as_ref().map(|(name, _)| name.as_str());
         // A request goes out after one or two silent periods, so the consumer has half of the timeout for its answer.
@@ -159,6 +176,37 @@ impl Link<'_> {
 }
 
 impl ChangeReader {
+    pub async fn open(consumer: Consumer, selection: Selection, after: Timestamp) -> Result<Self> {
+        let Consumer { database, of, view, cancel } = consumer;
+        if let Selection::Publications(names) = &selection {
+            let definitions = Definitions::in_database(&database.catalog.latest(), of)?;
+            names.iter().try_for_each(|name| definitions.publication(name).map(|_| ()))?;
+        }
+        let catalog = database.catalog.snapshot_at(after).await.map_err(explain)?;
+        let types = Types::of(&catalog, of, &view);
+        let sources = own::within_now(&types.seen, || Sources::of(catalog, of, &selection, None))?;
+        Ok(ChangeReader { database, of, view, cancel, selection, sources, types, after })
+    }
+
+    pub fn encoder(&self, format: Format, frames: mpsc::Sender<Vec<Bytes>>) -> Encoder {
+        Encoder::new(self.database.clone(), (self.view.clone(), format), self.cancel.clone(), frames)
+    }
+
+    /// Sends all changes up to `until`, in windows that grow from `reach`.
+    pub async fn read_until(&mut self, until: Timestamp, mut reach: Duration, mut encoder: Encoder) -> Result<()> {
+        let _protection = reader(&*self.database.kv, Some(self.after));
+        self.database.kv.wait_past(until).await;
+        while self.after < until {
+            let end = if until.since(self.after) > reach { self.after.plus(reach) } else { until };
+            self.advance(end, &mut encoder).await.map_err(explain)?;
+            encoder.flush().await?;
+            // The receiver may have enough.
+            yield_to_keepalives(&self.cancel).await?;
+            reach = reach.saturating_mul(WINDOW_GROWTH);
+        }
+        Ok(())
+    }
+
     async fn poll_forever(&mut self, encoder: &mut Encoder, sent: &AtomicU64) -> Result<()> {
         let (mut next_report, mut reach) = (Instant::now(), Duration::MAX);
         let mut _protection = reader(&*self.database.kv, Some(self.after));

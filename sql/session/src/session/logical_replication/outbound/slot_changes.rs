@@ -1,0 +1,131 @@
+//! `pg_logical_slot_peek_binary_changes` and `pg_logical_slot_get_binary_changes`: the messages of a slot as rows.
+//!
+//! As in PostgreSQL, `get` moves the slot at once, and no rollback moves it back. A retry inside the server does, because it discards the rows.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::sync::mpsc;
+
+use super::super::pgoutput::{Frame, Lsn, Message};
+use super::commands::selection;
+use super::slots::{self, HANDOVER, consumed_at, position_after};
+use super::stream::{ChangeReader, Consumer};
+use super::syntax::Options;
+use crate::catalog::descriptor::Oid;
+use crate::error::{Result, SqlError, SqlState};
+use crate::session::Database;
+use crate::system_catalog::lsn;
+use crate::types::{Datum, Other};
+
+/// A call with a limit on its rows begins with a window of this length, so that it does not sort a whole backlog.
+const FIRST_WINDOW: Duration = Duration::from_secs(1);
+
+type Emit<'e> = dyn FnMut(Vec<Datum>) -> Result<()> + Send + 'e;
+
+/// The slots that a transaction has moved, each with its position before.
+#[derive(Default)]
+pub(in crate::session) struct SlotMoves(Vec<(String, u64)>);
+
+impl SlotMoves {
+    pub fn mark(&self) -> usize {
+        self.0.len()
+    }
+
+    /// Undoes the moves since `mark`.
+    pub async fn undo(&mut self, database: &Database, mark: usize) -> Result<()> {
+        for (name, position) in self.0.split_off(mark.min(self.0.len())) {
+            Box::pin(slots::rewind(database, &name, position)).await?;
+        }
+        Ok(())
+    }
+}
+
+struct Arguments<'a> {
+    slot: &'a str,
+    /// Only transactions that commit below this position.
+    until: Option<u64>,
+    /// The call ends with the transaction that reaches this number of rows.
+    rows_max: Option<i64>,
+    options: Options,
+}
+
+impl<'a> Arguments<'a> {
+    /// A limit of 0 means none.
+    fn parse(args: &'a [Datum]) -> Result<Self> {
+        let is_null = |what: &str| SqlError::new(SqlState::of("22004"), format!("{what} must not be null"));
+        let [slot, until, rows_max, Datum::Array(options)] = args else { return Err(is_null("options array")) };
+        let slot = slot.as_str().ok_or_else(|| is_null("slot name"))?;
+        let until = match until {
+            Datum::Other(other) if let Other::Lsn(position @ 1..) = **other => Some(position),
+            _ => None,
+        };
+        let refused = |message: &str| SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message);
+        let words: Option<Vec<&str>> = options.elements.iter().map(Datum::as_str).collect();
+        let words = words.ok_or_else(|| refused("array must not contain nulls"))?;
+        if options.dims.len() > 1 {
+            return Err(refused("array must be one-dimensional"));
+        }
+        let (pairs, []) = words.as_chunks::<2>() else { return Err(refused("array must have even number of elements")) };
+        let options = pairs.iter().map(|[name, value]| (name.to_string(), value.to_string())).collect();
+        Ok(Arguments { slot, until, rows_max: rows_max.as_i64().filter(|rows| *rows != 0), options })
+    }
+}
+
+/// Passes the slot's messages to `emit`. With `moves`, it also consumes them.
+pub(in crate::session) async fn read_changes(
+    consumer: Consumer,
+    (role, pid): (Oid, i32),
+    args: &[Datum],
+    moves: Option<&mut SlotMoves>,
+    emit: &mut Emit<'_>,
+) -> Result<()> {
+    let database = consumer.database.clone();
+    slots::check_allowed(&database, role)?;
+    let Arguments { slot: name, until, rows_max, options } = Arguments::parse(args)?;
+    let (slot, _lock) = slots::acquire(&database, name, pid, HANDOVER).await?;
+    slots::check_database(name, &slot, consumer.of)?;
+    let (selection, format) = selection(&options)?;
+    let mut reader = ChangeReader::open(consumer, selection, consumed_at(slot.confirmed)).await?;
+    let now = database.kv.now();
+    let until = until.map_or(now, |position| consumed_at(position).min(now));
+    let (sender, receiver) = mpsc::channel(1);
+    let encoder = reader.encoder(format, sender);
+    let reach = if rows_max.is_some() { FIRST_WINDOW } else { Duration::MAX };
+    // An error also closes the channel, so the reader's outcome is looked at first.
+    let stopped_at = tokio::select! {
+        biased;
+        Err(error) = reader.read_until(until, reach, encoder) => return Err(error),
+        stopped_at = emit_rows(receiver, rows_max, emit) => stopped_at?,
+    };
+    if let Some(moves) = moves {
+        moves.0.push((name.to_owned(), slot.confirmed));
+        slots::advance(&database, name, stopped_at.unwrap_or(position_after(until))).await?;
+    }
+    Ok(())
+}
+
+/// Returns the position after the last transaction if `rows_max` was reached.
+async fn emit_rows(mut batches: mpsc::Receiver<Vec<Bytes>>, rows_max: Option<i64>, emit: &mut Emit<'_>) -> Result<Option<u64>> {
+    let (mut position, mut xid, mut rows) = (0, 0, 0);
+    while let Some(batch) = batches.recv().await {
+        for frame in batch {
+            let Some((Lsn(at), message)) = Frame::split_data(frame.clone()) else { continue };
+            // The description of a relation or a type has no position of its own.
+            if at != 0 {
+                position = at;
+            }
+            if message.starts_with(b"B")
+                && let Frame::Data(_, Message::Begin(_, _, id)) = Frame::decode(frame)?
+            {
+                xid = id;
+            }
+            emit(vec![lsn(position), Datum::Oid(xid), Datum::Bytea(message[..].into())])?;
+            rows += 1;
+            if message.starts_with(b"C") && rows_max.is_some_and(|most| rows >= most) {
+                return Ok(Some(position));
+            }
+        }
+    }
+    Ok(None)
+}
