@@ -43,3 +43,46 @@ DROP SUBSCRIPTION IF EXISTS missing;
 DROP SUBSCRIPTION missing;
 DROP PUBLICATION everything, listed, roots;
 SELECT count(*) FROM pg_publication;
+
+-- Row filters.
+CREATE TYPE mood AS ENUM ('low', 'high');
+CREATE FUNCTION is_odd(int) RETURNS boolean IMMUTABLE RETURN $1 % 2 = 1;
+CREATE OPERATOR === (LEFTARG = int, RIGHTARG = int, FUNCTION = int4eq);
+CREATE COLLATION own FROM "C";
+CREATE TABLE f (id int PRIMARY KEY, "#1" text, day date, m mood);
+CREATE PUBLICATION wrong FOR TABLE f WHERE (id);
+CREATE PUBLICATION wrong FOR TABLE f WHERE (missing > 0);
+CREATE PUBLICATION wrong FOR TABLE f WHERE (random() > 0.5);
+CREATE PUBLICATION wrong FOR TABLE f WHERE (day > current_date);
+CREATE PUBLICATION wrong FOR TABLE f WHERE (is_odd(id));
+CREATE PUBLICATION wrong FOR TABLE f WHERE (id === 1);
+CREATE PUBLICATION wrong FOR TABLE f WHERE (m IS NULL);
+CREATE PUBLICATION wrong FOR TABLE f WHERE ('low'::mood IS NULL);
+CREATE PUBLICATION wrong FOR TABLE f WHERE ("#1" < 'x' COLLATE own);
+CREATE PUBLICATION wrong FOR TABLE f WHERE (id IN (SELECT 1));
+CREATE PUBLICATION wrong FOR TABLE f WHERE (sum(id) > 0);
+CREATE PUBLICATION wrong FOR TABLE f WHERE (id > 0), f;
+CREATE PUBLICATION wrong FOR TABLE parts WHERE (id > 0);
+CREATE PUBLICATION some_rows FOR TABLE f WHERE (f.id > 20000 AND lower("#1") IN ('a', 'b') OR day < '2020-01-02'), low WHERE (low.v <> '');
+CREATE PUBLICATION by_root FOR TABLE parts WHERE (id <> 3), s.b WHERE (id > 0), TABLES IN SCHEMA s WITH (publish_via_partition_root);
+ALTER PUBLICATION by_root SET (publish_via_partition_root = false);
+ALTER PUBLICATION some_rows DROP TABLE f WHERE (id > 0);
+ALTER TABLE f RENAME day TO "Day";
+SELECT * FROM pg_publication_tables ORDER BY 1, 2, 3;
+SELECT prrelid::regclass::text, pg_get_expr(prqual, prrelid) FROM pg_publication_rel ORDER BY 1;
+SELECT pg_get_expr(qual, relid) FROM pg_get_publication_tables('by_root') ORDER BY 1;
+ALTER TABLE f ALTER id TYPE bigint;
+ALTER TABLE f DROP "Day";
+ALTER TABLE parts DROP v;
+ALTER TABLE f DROP "Day" CASCADE;
+ALTER PUBLICATION by_root SET TABLE parts;
+SELECT * FROM pg_publication_tables ORDER BY 1, 2, 3;
+
+-- Column lists and filters keep their columns in a partition whose parent has another order of columns.
+CREATE TABLE mirrored (v text, id int NOT NULL);
+ALTER PUBLICATION some_rows SET TABLE mirrored (id) WHERE (v > 'a');
+ALTER TABLE parts ATTACH PARTITION mirrored FOR VALUES FROM (10) TO (20);
+SELECT * FROM pg_publication_tables WHERE pubname = 'some_rows';
+ALTER TABLE parts DETACH PARTITION mirrored;
+SELECT * FROM pg_publication_tables WHERE pubname = 'some_rows';
+DROP PUBLICATION some_rows, by_root;

@@ -10,7 +10,7 @@ use meridian_tests::process::Scratch;
 use crate::logical_replication::{At, logical_postgres, program};
 
 const PUBLISH: &str = "CREATE PUBLICATION p FOR ALL TABLES";
-const CREATE_SLOT: &str = "SELECT pg_create_logical_replication_slot('s', 'pgoutput')";
+pub(crate) const CREATE_SLOT: &str = "SELECT pg_create_logical_replication_slot('s', 'pgoutput')";
 
 fn consumer(at: At) -> Command {
     let mut command = program("pg_recvlogical");

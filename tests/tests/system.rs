@@ -48,6 +48,7 @@ mod random;
 mod reference;
 mod regions;
 mod rights;
+mod row_filters;
 mod row_locks;
 mod security;
 mod sessions;

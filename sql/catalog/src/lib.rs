@@ -19,6 +19,7 @@ mod forms;
 pub mod key_description;
 pub mod pg_cron;
 pub mod rights;
+pub mod row_filter;
 pub mod system_tables;
 pub mod ttl_expression;
 pub mod visits;

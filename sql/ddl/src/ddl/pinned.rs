@@ -84,6 +84,7 @@ impl DdlRun<'_> {
             };
             if old.len() != new.len() || old.iter().zip(1..).any(|(column, at)| column.id != at || new_id(at) != at) {
                 self.rewrite_definitions(Used::Object(oid), &format!("\"@{oid}"), &|tree| renumber(tree, oid, &new_id))?;
+                self.renumber_published_columns(oid, &new_id)?;
             }
         }
         Ok(())

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use meridian_sql_catalog::row_filter;
+
 use super::Cx;
 use super::cells::{Cell, Row, array, row, vector};
 use super::view::View;
@@ -70,16 +72,28 @@ impl View {
             "pg_publication_rel" => {
                 let tables =
                     publication.tables.iter().filter_map(|(table, list)| Some((self.catalog.relations.get(table)?, list.as_ref())));
-                tables.map(|(table, list)| row![member_oid(publication, table.id), *id, table.id, (), attnums(table, list)]).collect()
+                let rows = tables.map(|(table, list)| {
+                    let filter = self.row_filter(table, publication.row_filters.get(&table.id))?;
+                    Ok(row![member_oid(publication, table.id), *id, table.id, filter, attnums(table, list)])
+                });
+                rows.collect::<Result<_>>()?
             }
             _ => {
                 let shown = |table: PublishedTable| {
                     let columns = array(DataType::NAME, table.columns().map(|column| &column.name));
-                    row![name, self.schema_name(table.shown_as.schema), &table.shown_as.name, columns, ()]
+                    let filter = self.row_filter(&table.holder, table.row_filter.as_ref())?;
+                    Ok(row![name, self.schema_name(table.shown_as.schema), &table.shown_as.name, columns, filter])
                 };
-                self.shown_tables(publication)?.map(shown).collect()
+                self.shown_tables(publication)?.map(shown).collect::<Result<_>>()?
             }
         })
+    }
+
+    /// A stored row filter as PostgreSQL prints it.
+    fn row_filter(&self, table: &RelationDescriptor, stored: Option<&String>) -> Result<Option<String>> {
+        let columns = crate::rights::check::columns(table);
+        let pinned = stored.map(|stored| row_filter::with_names(stored, columns)).transpose()?;
+        Ok(pinned.map(|pinned| self.print(columns, false, |printer| printer.expression(&pinned))))
     }
 
     /// One for each relation that subscribers see.
@@ -92,10 +106,11 @@ impl View {
     pub(super) fn publication_tables(&self, name: &str) -> Result<Datum> {
         let definitions = Definitions::in_database(&self.catalog, self.database)?;
         let record = |table: PublishedTable| {
-            let fields: Row = row![table.shown_as.id, attnums(&table.shown_as, table.column_list.as_ref()), ()];
-            Datum::Record(fields.into())
+            let filter = self.row_filter(&table.holder, table.row_filter.as_ref())?;
+            let fields: Row = row![table.shown_as.id, attnums(&table.shown_as, table.column_list.as_ref()), filter];
+            Ok(Datum::Record(fields.into()))
         };
-        Ok(array(DataType::RECORD, self.shown_tables(definitions.publication(name)?)?.map(record)))
+        Ok(array(DataType::RECORD, self.shown_tables(definitions.publication(name)?)?.map(record).collect::<Result<Vec<_>>>()?))
     }
 
     /// The same in the form of release 18. It always lists the columns, and leaves out a partition whose ancestor is listed too.
@@ -112,10 +127,11 @@ impl View {
         let record = |(publication, table): (Oid, PublishedTable)| {
             let mut numbers: Vec<i16> = table.columns().map(|column| table.shown_as.attnum(column.id) as i16).collect();
             numbers.sort_unstable();
-            let fields: Row = row![publication, table.shown_as.id, (!numbers.is_empty()).then(|| vector(DataType::INT2, numbers)), ()];
-            Datum::Record(fields.into())
+            let filter = self.row_filter(&table.holder, table.row_filter.as_ref())?;
+            let fields: Row = row![publication, table.shown_as.id, (!numbers.is_empty()).then(|| vector(DataType::INT2, numbers)), filter];
+            Ok(Datum::Record(fields.into()))
         };
-        Ok(array(DataType::RECORD, all.into_iter().map(record)))
+        Ok(array(DataType::RECORD, all.into_iter().map(record).collect::<Result<Vec<_>>>()?))
     }
 }
 

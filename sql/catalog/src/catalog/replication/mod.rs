@@ -61,6 +61,9 @@ pub struct Publication {
     pub operations: Operations,
     /// `publish_via_partition_root`
     pub is_via_root: bool,
+    /// The `WHERE` conditions of `tables`, which name columns by id. They are stored behind the [`Definitions`], if there are any.
+    #[serde(skip)]
+    pub row_filters: BTreeMap<Oid, String>,
 }
 
 /// The kinds of changes that are published.
@@ -121,8 +124,14 @@ impl Definitions {
     /// Those in a descriptor.
     pub fn of(database: &DatabaseDescriptor) -> Result<Self> {
         let Some(setting) = database.settings.iter().find(|setting| is_hidden(setting)) else { return Ok(Self::default()) };
-        let damaged = |_| SqlError::new(SqlState::DATA_CORRUPTED, "stored publications and subscriptions do not decode");
-        decode("publications and subscriptions", &BASE64.decode(&setting.value).map_err(damaged)?)
+        let damaged = || SqlError::new(SqlState::DATA_CORRUPTED, "stored publications and subscriptions do not decode");
+        let bytes = BASE64.decode(&setting.value).map_err(|_| damaged())?;
+        let (mut all, rest) = postcard::take_from_bytes::<Self>(&bytes).map_err(|_| damaged())?;
+        if !rest.is_empty() {
+            let filters: Vec<BTreeMap<Oid, String>> = decode("row filters", rest)?;
+            all.publications.iter_mut().zip(filters).for_each(|(publication, filters)| publication.row_filters = filters);
+        }
+        Ok(all)
     }
 
     /// Those of a database; none if it does not exist.
@@ -134,7 +143,12 @@ impl Definitions {
     pub fn store_in(&self, database: &mut DatabaseDescriptor) -> Result<()> {
         database.settings.retain(|setting| !is_hidden(setting));
         if *self != Self::default() {
-            let value = BASE64.encode(encode(self)?);
+            let mut bytes = encode(self)?.to_vec();
+            let filters: Vec<_> = self.publications.iter().map(|publication| &publication.row_filters).collect();
+            if filters.iter().any(|filters| !filters.is_empty()) {
+                bytes.extend(encode(&filters)?);
+            }
+            let value = BASE64.encode(bytes);
             database.settings.push(StoredSetting { database: Some(database.id), name: SETTING.into(), value });
         }
         Ok(())

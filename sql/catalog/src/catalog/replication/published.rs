@@ -1,6 +1,6 @@
 //! The tables that publications stand for.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::{Operations, Publication};
@@ -24,6 +24,8 @@ pub struct PublishedTable {
     pub column_list: Option<Vec<u32>>,
     /// What is published.
     pub operations: Operations,
+    /// The condition of its published rows, in the form of [`Publication::row_filters`].
+    pub row_filter: Option<String>,
 }
 
 impl PublishedTable {
@@ -71,8 +73,8 @@ pub fn published_tables(catalog: &CatalogSnapshot, database: Oid, publications: 
         for (id, partition) in leaves {
             let Some(leaf) = catalog.relations.get(&id).filter(|leaf| is_publishable(catalog, leaf)) else { continue };
             let upwards = std::iter::successors(Some(leaf), |below| catalog.relations.get(&below.partition.as_ref()?.parent));
-            if let Some((shown_as, column_list, operations)) = combine(&upwards.collect::<Vec<_>>(), publications)? {
-                found.insert(id, PublishedTable { id, holder: holder.clone(), partition, shown_as, column_list, operations });
+            if let Some((shown_as, column_list, operations, row_filter)) = combine(&upwards.collect::<Vec<_>>(), publications)? {
+                found.insert(id, PublishedTable { id, holder: holder.clone(), partition, shown_as, column_list, operations, row_filter });
             }
         }
     }
@@ -83,7 +85,7 @@ pub fn published_tables(catalog: &CatalogSnapshot, database: Oid, publications: 
 fn combine(
     upwards: &[&Arc<RelationDescriptor>],
     publications: &[&Publication],
-) -> Result<Option<(Arc<RelationDescriptor>, Option<Vec<u32>>, Operations)>> {
+) -> Result<Option<(Arc<RelationDescriptor>, Option<Vec<u32>>, Operations, Option<String>)>> {
     let level_in = |publication: &Publication| {
         let has = |relation: &&Arc<RelationDescriptor>| {
             publication.has_all_tables || publication.schemas.contains(&relation.schema) || publication.tables.contains_key(&relation.id)
@@ -100,11 +102,31 @@ fn combine(
     };
     let shown_as = upwards[level];
     let deciding = publications.iter().filter(|publication| level_in(publication) == Some(level));
+    let row_filter = combine_filters(shown_as, &deciding.clone().copied().collect::<Vec<_>>())?;
     let mut lists: Vec<Option<Vec<u32>>> = deciding.map(|publication| publication.tables.get(&shown_as.id).cloned().flatten()).collect();
     lists.dedup();
     if lists.len() > 1 {
         let message = format!("cannot use different column lists for table \"{}\" in different publications", shown_as.name);
         return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message));
     }
-    Ok(Some((shown_as.clone(), lists.pop().flatten(), operations)))
+    Ok(Some((shown_as.clone(), lists.pop().flatten(), operations, row_filter)))
+}
+
+/// The condition under which any of `publications` has a row of `table`.
+///
+/// A stream sends some updates as a delete and an insert. So it needs one condition for all operations.
+fn combine_filters(table: &RelationDescriptor, publications: &[&Publication]) -> Result<Option<String>> {
+    let of_operation = |has: fn(Operations) -> bool| -> Option<BTreeSet<&String>> {
+        let publishing = publications.iter().filter(|publication| has(publication.operations));
+        publishing.map(|one| one.row_filters.get(&table.id).filter(|_| !one.schemas.contains(&table.schema))).collect()
+    };
+    let each = [of_operation(|of| of.insert), of_operation(|of| of.update), of_operation(|of| of.delete)];
+    let mut distinct: BTreeSet<_> = each.into_iter().filter(|filters| filters.as_ref().is_none_or(|filters| !filters.is_empty())).collect();
+    if distinct.len() > 1 {
+        let message = format!("cannot use different row filters for the inserts, updates and deletes of table \"{}\"", table.name);
+        return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message).hint("Give the publications the same publish parameter."));
+    }
+    // A publication without operations still filters the initial copy.
+    let filters = distinct.pop_first().unwrap_or_else(|| of_operation(|_| true));
+    Ok(filters.and_then(|filters| filters.into_iter().cloned().reduce(|all, next| format!("{all} OR {next}"))))
 }

@@ -136,6 +136,7 @@ impl DdlRun<'_> {
         self.drop_column_policies(id, &column, cascade)?;
         self.drop_column_readers(id, &column, cascade)?;
         self.drop_column_triggers(id, name, cascade)?;
+        self.drop_column_row_filters(&relation, name, cascade)?;
         self.refuse_other_places(&relation)?;
         let old = self.current(id)?;
         let (stored, what) =
@@ -390,6 +391,7 @@ impl DdlRun<'_> {
         self.refuse_retype_under_policy(old, name)?;
         self.refuse_retype_under_routine(old, name)?;
         self.refuse_retype_under_trigger(old.id, name)?;
+        self.refuse_retype_under_row_filter(old, name)?;
         let collation = self.column_collation(collation, ty)?;
         let RelationKind::Table(table) = &mut new.kind else { return Err(not_a_table(&old.name)) };
         let frozen = table.clone();

@@ -1,6 +1,7 @@
 //! What statements about publications and subscriptions do to the catalog.
 
 mod publication;
+mod row_filters;
 mod subscription;
 
 pub use self::subscription::RemoteWork;

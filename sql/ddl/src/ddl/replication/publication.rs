@@ -87,6 +87,7 @@ impl DdlRun<'_> {
             }
         }
         self.check_column_lists(&publication)?;
+        self.check_row_filters(&publication)?;
         all.publications.retain(|other| other.id != publication.id);
         all.publications.push(publication);
         all.publications.sort_by_key(|publication| publication.id);
@@ -146,15 +147,21 @@ impl DdlRun<'_> {
             return error(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message);
         }
         if change == ListChange::Set {
-            (publication.tables, publication.schemas) = Default::default();
+            (publication.tables, publication.schemas, publication.row_filters) = Default::default();
         }
         let before = publication.clone();
         for member in members {
+            let (member, filter) = match member {
+                PublicationMember::Filtered(table, condition) => (&**table, Some(&**condition)),
+                _ => (member, None),
+            };
             match member {
                 PublicationMember::Table { name, only, columns } => {
                     for relation in self.with_heirs_to_publish(name, *only)? {
                         let is_member = before.tables.contains_key(&relation.id);
+                        let is_repeated = !is_member && publication.tables.contains_key(&relation.id);
                         self.change_published_table(publication, change, &relation, columns.as_deref(), is_member)?;
+                        self.change_row_filter(publication, change, &relation, filter, is_repeated)?;
                     }
                 }
                 PublicationMember::Schema(name) => {
@@ -231,15 +238,37 @@ impl DdlRun<'_> {
         Ok(())
     }
 
+    /// The root of a partition's tree, which has its columns; or the table itself.
+    pub(super) fn holder_of<'r>(&'r self, relation: &'r RelationDescriptor) -> &'r RelationDescriptor {
+        relation.partition.as_ref().and_then(|of| self.catalog().relations.get(&of.table)).map_or(relation, |root| root)
+    }
+
+    pub(super) fn has_partition_key(&self, relation: &RelationDescriptor) -> bool {
+        crate::catalog::partition::division(self.holder_of(relation), relation.id).is_some()
+    }
+
+    /// After ATTACH or DETACH PARTITION: column lists and row filters follow the new ids of a table's columns.
+    pub(in crate::ddl) fn renumber_published_columns(&mut self, table: Oid, new_id: &dyn Fn(u32) -> u32) -> Result<()> {
+        let mut all = self.replication()?;
+        for publication in &mut all.publications {
+            if let Some(Some(list)) = publication.tables.get_mut(&table) {
+                list.iter_mut().for_each(|id| *id = new_id(*id));
+                list.sort_unstable();
+            }
+            if let Some(filter) = publication.row_filters.get_mut(&table) {
+                *filter = meridian_sql_catalog::row_filter::renumbered(filter, new_id)?;
+            }
+        }
+        self.store_replication(&all)
+    }
+
     /// Refuses a column list that other parts of the publication would bypass.
     fn check_column_lists(&self, publication: &Publication) -> Result<()> {
         let listed = publication.tables.iter().filter(|(_, list)| list.is_some());
         for relation in listed.filter_map(|(table, _)| self.catalog().relations.get(table)) {
-            let root = relation.partition.as_ref().and_then(|of| self.catalog().relations.get(&of.table)).unwrap_or(relation);
-            let is_partitioned = crate::catalog::partition::division(root, relation.id).is_some();
             let reason = if !publication.schemas.is_empty() {
                 "Column lists cannot be specified in publications containing FOR TABLES IN SCHEMA elements."
-            } else if is_partitioned && !publication.is_via_root {
+            } else if self.has_partition_key(relation) && !publication.is_via_root {
                 "Column lists cannot be specified for partitioned tables when publish_via_partition_root is false."
             } else {
                 continue;

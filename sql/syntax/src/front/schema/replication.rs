@@ -3,11 +3,11 @@
 //! A new variant would break programs that match on [`Ddl`]. So these statements travel as text in [`Ddl::UserObjects`], and
 //! [`ReplicationStatement::of`] parses them again.
 
-use sqlparser::ast::{Ident, ObjectName};
+use sqlparser::ast::{Expr, Ident, ObjectName};
 use sqlparser::tokenizer::Token;
 
 use super::absent::{AbsentForm, AbsentKind};
-use super::parts::{cascade, name_list, parameters, with_parameters};
+use super::parts::{cascade, name_list, parameters, parenthesised_expr, with_parameters};
 use super::user_objects::{ObjectAction, ObjectStatement};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{Ddl, Parameter};
@@ -78,6 +78,8 @@ pub enum PublicationMember {
     },
     /// `TABLES IN SCHEMA name`; `None`: `CURRENT_SCHEMA`.
     Schema(Option<String>),
+    /// A `Table` with `WHERE (condition)`.
+    Filtered(Box<PublicationMember>, Box<Expr>),
 }
 
 /// What a statement does to a subscription.
@@ -208,10 +210,8 @@ fn table(r: &mut Reader<'_>) -> Result<PublicationMember> {
     let (only, name) = (r.accept(&["only"]), r.object_name()?);
     r.accept_token(&Token::Mul);
     let columns = (r.peek() == Some(&Token::LParen)).then(|| name_list(r)).transpose()?;
-    if r.word() == Some("where") {
-        return super::unsupported(r, "a row filter in a publication");
-    }
-    Ok(PublicationMember::Table { name, only, columns })
+    let table = PublicationMember::Table { name, only, columns };
+    Ok(if r.accept(&["where"]) { PublicationMember::Filtered(Box::new(table), parenthesised_expr(r)?) } else { table })
 }
 
 fn subscription_change(r: &mut Reader<'_>) -> Result<SubscriptionChange> {

@@ -110,7 +110,15 @@ impl Encoder {
         Encoder { database, view, format, cancel, frames, batch: Vec::new(), batch_bytes: 0, open: None, described: BTreeMap::new() }
     }
 
-    pub async fn change(&mut self, change: Change, types: &Types) -> Result<()> {
+    /// An update that takes a row into or out of the row filter becomes an insert or a delete.
+    pub async fn change(&mut self, mut change: Change, types: &Types) -> Result<()> {
+        for (side, at) in [(&mut change.old, change.commit.prev()), (&mut change.new, change.commit)] {
+            if let Some(row) = &*side
+                && !self.passes_filter(&change.source, (&change.key, row), at, types).await?
+            {
+                *side = None;
+            }
+        }
         let Change { commit, source, key, old, new } = &change;
         let unchanged: Vec<u32> = match (old, new) {
             (Some(old), Some(new)) => {
@@ -171,6 +179,23 @@ impl Encoder {
         }
     }
 
+    /// Whether a row that is valid `at` a time satisfies the row filter of its table.
+    pub async fn passes_filter(&self, source: &Source, (key, row): (&Key, &Bytes), at: Timestamp, types: &Types) -> Result<bool> {
+        let Some(filter) = &source.filter else { return Ok(true) };
+        let row = self.with_large_values((key, row), at, &filter.columns).await?;
+        own::within_now(&types.seen, || filter.matches(key, &row, &*types.lookup)).map_err(|mut error| {
+            error.fields().context = Some(format!("row filter of table \"{}\"", source.relation.name));
+            error
+        })
+    }
+
+    async fn with_large_values(&self, (key, row): (&Key, &Bytes), at: Timestamp, wanted: &[u32]) -> Result<Bytes> {
+        if !has_references(row) {
+            return Ok(row.clone());
+        }
+        load_exported(key, row, wanted, &mut *reader(&*self.database.kv, Some(at)), &self.cancel).await
+    }
+
     /// The `wanted` columns of a row that is valid `at` a time. The others are NULL.
     pub async fn values(
         &self,
@@ -180,10 +205,7 @@ impl Encoder {
         wanted: &[u32],
         types: &Types,
     ) -> Result<Vec<Value>> {
-        let mut row = row.clone();
-        if has_references(&row) {
-            row = load_exported(key, &row, wanted, &mut *reader(&*self.database.kv, Some(at)), &self.cancel).await?;
-        }
+        let row = self.with_large_values((key, row), at, wanted).await?;
         own::within_now(&types.seen, || {
             let mut datums = Vec::with_capacity(source.columns.len());
             source.reader.read(key, &row, &mut datums)?;

@@ -9,6 +9,7 @@
 //!   window            the changes between two timestamps, with the rows that they replace, in the order of their commits
 //!   sorted_changes    reads a window, and gives the changes that a consumer gets
 //!   operations        which changes a publication gets that has only some of insert, update and delete
+//!   row_filter        which rows a publication with a WHERE condition gets
 //!   schema_change     a transaction that changes published tables, and may move their rows to other storage
 //!   moved_rows        the difference between a table's rows before and after such a move
 //!   writer_checks     transactions that cannot be published are refused
@@ -23,6 +24,7 @@ mod commands;
 mod encoder;
 mod moved_rows;
 mod operations;
+mod row_filter;
 mod schema_change;
 mod slot_changes;
 mod slots;

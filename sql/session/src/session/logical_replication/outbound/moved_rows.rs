@@ -86,14 +86,23 @@ impl<'s> MovedRows<'s> {
         Ok(if side == 0 { self.old_places.iter().map(old_value).collect() } else { values })
     }
 
+    async fn passes_filter(&self, side: usize, row: (&Key, &Bytes), encoder: &Encoder) -> Result<bool> {
+        let Side { source, types, at } = self.sides[side];
+        encoder.passes_filter(source, row, at, types).await
+    }
+
     /// Returns the checksum of a side. `rows` gets the hash of each row's identity, with the hashes of the row and of its unique keys, and its key.
     async fn scan(&self, side: usize, encoder: &Encoder, mut rows: Option<&mut EntrySorter>) -> Result<u128> {
         let (mut pages, mut checksum) = (RowPages::of(self.sides[side].source, self.sides[side].at), 0u128);
+        let [before, after] = self.sides.each_ref().map(|side| (side.source.relation.id, side.source.filter.is_some()));
+        let has_one_filter = before == after;
         while let Some(page) = pages.next(self.database, self.cancel).await? {
             for version in page {
                 let Some(row) = &version.value else { continue };
                 let values = self.values(side, (&version.key, row), encoder).await?;
-                let content = hash(values.iter());
+                // A change of a column that is not published can take a row into or out of the filter.
+                let is_filtered_out = has_one_filter && !self.passes_filter(side, (&version.key, row), encoder).await?;
+                let content = hash(values.iter().chain(is_filtered_out.then_some(&Value::Null)));
                 checksum = checksum.wrapping_add(content);
                 let Some(rows) = &mut rows else { continue };
                 rows.push(|out| {
@@ -162,7 +171,9 @@ impl<'s> MovedRows<'s> {
                 let mut values = [None, None];
                 for (side, key) in pair.iter().enumerate().filter(|(_, key)| !key.is_empty()) {
                     let Some(Got::Value(Some(row))) = rows[side].next() else { return Err(SqlError::internal("a moved row is missing")) };
-                    values[side] = Some(self.values(side, (key, &row), encoder).await?);
+                    if self.passes_filter(side, (key, &row), encoder).await? {
+                        values[side] = Some(self.values(side, (key, &row), encoder).await?);
+                    }
                 }
                 let [old, new] = values;
                 encoder.put_row(commit, source, old, new, types).await?;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use meridian_storage::Span;
 
 use super::super::pgoutput::{Column, FULL_IDENTITY, Relation};
+use super::row_filter::RowFilter;
 use super::unique_keys::UniqueKey;
 use crate::catalog::advice::ReplicaIdentity;
 use crate::catalog::colocation::{Buckets, ordinary_key};
@@ -36,6 +37,7 @@ pub(super) struct Source {
     pub columns: Vec<u32>,
     pub reader: EntryReader,
     pub unique_keys: Vec<UniqueKey>,
+    pub filter: Option<RowFilter>,
 }
 
 fn schema_name<'c>(catalog: &'c CatalogSnapshot, table: &PublishedTable) -> &'c str {
@@ -71,7 +73,8 @@ impl Source {
         let relation = Relation { id: table.shown_as.id, schema, name, identity, columns: shown.iter().map(describe).collect() };
         let reader = IndexLayout::new(stored, primary)?.reader(stored, &columns)?;
         let unique_keys = if table.operations.update { UniqueKey::all_of(stored) } else { Vec::new() };
-        Ok(Source { table, prefix, spans, relation, columns, reader, unique_keys })
+        let filter = table.row_filter.as_ref().map(|text| RowFilter::bind(catalog, table.holder.database, stored, text)).transpose()?;
+        Ok(Source { table, prefix, spans, relation, columns, reader, unique_keys, filter })
     }
 
     fn is_valid_for(&self, catalog: &CatalogSnapshot, table: &PublishedTable) -> bool {
@@ -79,6 +82,7 @@ impl Source {
             |of: &PublishedTable| (of.holder.id, of.holder.version, of.shown_as.id, of.shown_as.version, of.partition, of.operations);
         versions(&self.table) == versions(table)
             && self.table.column_list == table.column_list
+            && self.table.row_filter == table.row_filter
             && self.relation.schema == schema_name(catalog, table)
     }
 }

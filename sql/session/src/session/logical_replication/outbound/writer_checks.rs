@@ -37,7 +37,7 @@ impl Session {
             };
             let [first, last, next] = [first, last, publication].map(|version| self.published_among(after, version, &written));
             let (first, last, next) = (first?, last?, next?);
-            let form = |table: &PublishedTable| (table.shown_as.id, table.operations, table.column_list.clone());
+            let form = |table: &PublishedTable| (table.shown_as.id, table.operations, table.column_list.clone(), table.row_filter.clone());
             let is_changed = |table: &&PublishedTable| last.get(&table.id).map(form) != next.get(&table.id).map(form);
             if let Some(table) = first.values().chain(last.values()).find(is_changed) {
                 let (name, table) = (&publication.name, &table.holder.name);

@@ -1,0 +1,155 @@
+//! Row filters of publications: `FOR TABLE t WHERE (condition)`.
+//!
+//! As in PostgreSQL, a filter uses only built-in immutable functions, types and collations. So it depends on its columns alone.
+
+use meridian_sql_catalog::row_filter;
+use sqlparser::ast::Expr;
+
+use super::error;
+use crate::catalog::descriptor::{ColumnDescriptor, FIRST_USER_OID, Oid, RelationDescriptor};
+use crate::catalog::pinned::Definition;
+use crate::catalog::replication::Publication;
+use crate::ddl::DdlRun;
+use crate::ddl::pinned::uses_collation;
+use crate::ddl::remove::dependents;
+use crate::dependency::called_extensions;
+use crate::error::{Result, SqlError, SqlState};
+use crate::front::statement::ListChange;
+use crate::rights::check::columns;
+use crate::types::{DataType, NO_TYPMOD};
+
+const NO_FUNCTIONS: &str = "User-defined or built-in mutable functions are not allowed.";
+
+/// A table of a publication whose filter reads a column.
+struct DependentFilter {
+    publication: Oid,
+    table: Oid,
+    /// What messages call it.
+    shown: String,
+}
+
+fn invalid_filter(detail: &str) -> SqlError {
+    SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, "invalid publication WHERE expression").detail(detail)
+}
+
+/// Whether a pinned text has the OID of a user's object behind `marker`.
+fn names_user_object(pinned: &str, marker: &str) -> bool {
+    let oid = |rest: &str| rest.split(|c: char| !c.is_ascii_digit()).next()?.parse::<Oid>().ok();
+    pinned.split(marker).skip(1).filter_map(oid).any(|oid| oid >= FIRST_USER_OID)
+}
+
+impl DdlRun<'_> {
+    /// `is_repeated`: the statement has listed the table before.
+    pub(super) fn change_row_filter(
+        &self,
+        publication: &mut Publication,
+        change: ListChange,
+        relation: &RelationDescriptor,
+        condition: Option<&Expr>,
+        is_repeated: bool,
+    ) -> Result<()> {
+        let former = publication.row_filters.remove(&relation.id);
+        if is_repeated && (former.is_some() || condition.is_some()) {
+            return error(SqlState::DUPLICATE_OBJECT, format!("conflicting or redundant WHERE clauses for table \"{}\"", relation.name));
+        }
+        let Some(condition) = condition else { return Ok(()) };
+        if change == ListChange::Drop {
+            return error(SqlState::SYNTAX_ERROR, "cannot use a WHERE clause when removing a table from a publication");
+        }
+        if !self.catalog().forms.allows(row_filter::SINCE) {
+            return Err(SqlError::unsupported("a row filter before the cluster's upgrade is complete"));
+        }
+        publication.row_filters.insert(relation.id, self.stored_row_filter(relation, condition)?);
+        Ok(())
+    }
+
+    fn stored_row_filter(&self, relation: &RelationDescriptor, condition: &Expr) -> Result<String> {
+        let mut table = self.holder_of(relation).clone();
+        table.name.clone_from(&relation.name);
+        // The binder checks it as the predicate of an index.
+        let bound = self.analyzer.expression(self.catalog(), Some(&table), condition, DataType::BOOL, NO_TYPMOD, "WHERE");
+        let pinned = bound.map_err(|error| match error.code == SqlState::INVALID_OBJECT_DEFINITION {
+            true => invalid_filter(NO_FUNCTIONS),
+            false => SqlError::new(error.code, error.message.replace("index predicate", "publication WHERE expression")),
+        })?;
+        let stored = row_filter::with_ids(&pinned, columns(&table))?;
+        let ids = row_filter::column_ids(&stored)?;
+        let used: Vec<&ColumnDescriptor> = columns(&table).iter().filter(|column| ids.contains(&column.id)).collect();
+        self.refuse_user_objects(&pinned, &used).map(|()| stored)
+    }
+
+    fn refuse_user_objects(&self, pinned: &str, used: &[&ColumnDescriptor]) -> Result<()> {
+        let has_collation = |name: &str| {
+            uses_collation(Definition::Condition, pinned, name) || used.iter().any(|column| column.collation.as_deref() == Some(name))
+        };
+        let detail = if names_user_object(pinned, "\"@") || used.iter().any(|column| column.ty.is_own() || column.ty.extension().is_some())
+        {
+            "User-defined types are not allowed."
+        } else if names_user_object(pinned, "\"@o") {
+            "User-defined operators are not allowed."
+        } else if names_user_object(pinned, "\"@f") || called_extensions(pinned).next().is_some() {
+            NO_FUNCTIONS
+        } else if self.current_database()?.collations.iter().any(|collation| has_collation(&collation.name)) {
+            "User-defined collations are not allowed."
+        } else if used.iter().any(|column| column.is_virtual || column.hidden) {
+            "System columns and virtual generated columns are not allowed."
+        } else {
+            return Ok(());
+        };
+        Err(invalid_filter(detail))
+    }
+
+    /// Refuses the filter of a partitioned table whose partitions are published under their own names.
+    pub(super) fn check_row_filters(&self, publication: &Publication) -> Result<()> {
+        let mut filtered = publication.row_filters.keys().filter_map(|table| self.catalog().relations.get(table));
+        let Some(table) = filtered.find(|table| !publication.is_via_root && self.has_partition_key(table)) else { return Ok(()) };
+        let message = format!("cannot use publication WHERE clause for relation \"{}\"", table.name);
+        let detail = "WHERE clause cannot be used for a partitioned table when publish_via_partition_root is false.";
+        Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message).detail(detail))
+    }
+
+    /// The filters of a table and of its partitions that read a column.
+    fn row_filters_of_column(&self, table: &RelationDescriptor, name: &str) -> Result<Vec<DependentFilter>> {
+        let (mut found, all) = (Vec::new(), self.replication()?);
+        let Some(column) = columns(table).iter().find(|column| column.name == name) else { return Ok(found) };
+        for publication in all.publications.iter().filter(|publication| !publication.row_filters.is_empty()) {
+            for id in self.partitions_below(table.id)?.into_iter().chain([table.id]) {
+                if let Some(filter) = publication.row_filters.get(&id)
+                    && row_filter::column_ids(filter)?.contains(&column.id)
+                {
+                    let shown = format!("publication of table {} in publication {}", self.shown(&self.current(id)?), publication.name);
+                    found.push(DependentFilter { publication: publication.id, table: id, shown });
+                }
+            }
+        }
+        Ok(found)
+    }
+
+    pub(in crate::ddl) fn refuse_retype_under_row_filter(&self, table: &RelationDescriptor, column: &str) -> Result<()> {
+        let Some(filter) = self.row_filters_of_column(table, column)?.into_iter().next() else { return Ok(()) };
+        let error = SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, "cannot alter type of a column used by a publication WHERE clause");
+        Err(error.detail(format!("{} depends on column \"{column}\"", filter.shown)))
+    }
+
+    /// Before a column is dropped: with CASCADE, its table leaves the publications whose filters read it.
+    pub(in crate::ddl) fn drop_column_row_filters(&mut self, table: &RelationDescriptor, column: &str, cascade: bool) -> Result<()> {
+        let found = self.row_filters_of_column(table, column)?;
+        if found.is_empty() {
+            return Ok(());
+        }
+        if !cascade {
+            let what = format!("column {column} of table {}", self.shown(table));
+            let lines: Vec<String> = found.iter().map(|filter| format!("{} depends on {what}", filter.shown)).collect();
+            return Err(dependents(&what, &lines.join("\n")));
+        }
+        let mut all = self.replication()?;
+        for publication in &mut all.publications {
+            for filter in found.iter().filter(|filter| filter.publication == publication.id) {
+                publication.tables.remove(&filter.table);
+                publication.row_filters.remove(&filter.table);
+            }
+        }
+        self.tell_cascade(found.into_iter().map(|filter| filter.shown).collect());
+        self.store_replication(&all)
+    }
+}
