@@ -262,3 +262,39 @@ groups:
         annotations:
           summary: "{{ $value }} background jobs of {{ $labels.job }} are due and do not start."
           runbook: "SHOW JOBS lists the running jobs of the same type, which may occupy all slots."
+
+      - alert: MeridianSlotBehind
+        expr: max by (job) (meridian_replication_slot_lag_seconds) > 3600
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A replication slot of {{ $labels.job }} is {{ $value | humanizeDuration }} behind."
+          runbook: "Find it in pg_replication_slots. Restart its consumer, or drop the slot: it holds back garbage collection."
+
+      - alert: MeridianSlotLost
+        expr: max by (job) (meridian_replication_slots_lost) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A node of {{ $labels.job }} cannot serve {{ $value }} replication slots."
+          runbook: "Connect the consumer to a node where wal_status is not lost. If there is none, drop the slot and copy the tables again."
+
+      - alert: MeridianSubscriptionBehind
+        expr: max by (job) (max_over_time(meridian_subscription_lag_seconds[1m])) > 300
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A subscription of {{ $labels.job }} is {{ $value | humanizeDuration }} behind."
+          runbook: "SHOW SUBSCRIPTIONS has the last commit of each. Look in pg_stat_activity for a lock that it waits for."
+
+      - alert: MeridianSubscriptionStopped
+        expr: max by (job) (meridian_subscriptions_stopped) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "An error has disabled {{ $value }} subscriptions of {{ $labels.job }}."
+          runbook: "SHOW SUBSCRIPTIONS has the error. After the repair, run ALTER SUBSCRIPTION ... ENABLE."

@@ -278,3 +278,26 @@ tests:
           - {labels: '{alertname="MeridianBackupArchiveBehind"}', value: 1}
           - {labels: '{alertname="MeridianJobFailing"}', value: 1}
           - {labels: '{alertname="MeridianJobOverdue"}', value: 1}
+
+  - name: slots and subscriptions fall behind
+    interval: 1m
+    input_series:
+      - series: 'meridian_replication_slot_lag_seconds{job="meridian", instance="a"}'
+        values: 10x14 4000+60x15
+      - series: 'meridian_replication_slots_lost{job="meridian", instance="a"}'
+        values: 0x14 1x15
+      - series: 'meridian_subscription_lag_seconds{job="meridian", instance="a"}'
+        values: 1x14 400+60x15
+      - series: 'meridian_subscriptions_stopped{job="meridian", instance="a"}'
+        values: 0x14 1x15
+    promql_expr_test:
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 14m
+        exp_samples: []
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="MeridianSlotBehind"}', value: 1}
+          - {labels: '{alertname="MeridianSlotLost"}', value: 1}
+          - {labels: '{alertname="MeridianSubscriptionBehind"}', value: 1}
+          - {labels: '{alertname="MeridianSubscriptionStopped"}', value: 1}

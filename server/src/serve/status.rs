@@ -187,9 +187,22 @@ fn jobs(node: &Node) -> Vec<Metric> {
     ]
 }
 
+fn logical_replication(node: &Node) -> Vec<Metric> {
+    let state = node.database.replication_metrics();
+    let (slot_lag, subscription_lag) = (state.slot_lag.as_secs(), state.subscription_lag.as_secs());
+    vec![
+        Metric::gauge("replication_slots", "Logical replication slots of the cluster.", state.slots),
+        Metric::gauge("replication_slots_lost", "Slots whose changes this node can no longer read.", state.lost_slots),
+        Metric::gauge("replication_slot_lag_seconds", "Age of the oldest confirmed position of a slot that is not lost.", slot_lag),
+        Metric::gauge("subscriptions_stopped", "Subscriptions that disable_on_error has disabled.", state.stopped_subscriptions),
+        Metric::gauge("subscription_lag_seconds", "Age of the oldest transaction that this node's subscriptions apply.", subscription_lag),
+    ]
+}
+
 /// Figures of statements.
 fn statements(node: &Node) -> Vec<Metric> {
     let mut metrics = jobs(node);
+    metrics.extend(logical_replication(node));
     metrics.push(Metric::gauge("sql_cached_plans", "Plans in the cache.", node.database.cached_plans() as u64));
     let help = "Objects that the migration after an upgrade has left, and tries again; only the scheduler's node counts them.";
     metrics.push(Metric::gauge("sql_migration_failures", help, node.database.migration_failures() as u64));

@@ -4,6 +4,7 @@ mod collector;
 mod disk_reads;
 mod metrics;
 mod prometheus;
+mod replication;
 mod show_create;
 mod traces;
 

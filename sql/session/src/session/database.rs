@@ -197,6 +197,7 @@ pub struct Database {
     pub(super) proxy_calls: super::forward::RunningCalls,
     /// How subscriptions reach their publishers.
     pub(super) connector: OnceLock<Arc<dyn super::logical_replication::Connector>>,
+    pub(super) replication_gauges: super::logical_replication::ReplicationGauges,
     pub(super) backups: OnceLock<std::sync::Weak<dyn super::Backups>>,
 }
 
@@ -238,6 +239,7 @@ impl Database {
             forwarded_calls: AtomicU64::new(0),
             proxy_calls: Default::default(),
             connector: OnceLock::new(),
+            replication_gauges: Default::default(),
             backups: OnceLock::new(),
         })
     }

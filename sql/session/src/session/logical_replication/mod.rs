@@ -4,14 +4,17 @@
 //!   pgoutput   the messages
 //!   outbound   slots, the commands of replication connections, and the stream of changes
 //!   inbound    subscriptions: their statements, and the workers that copy tables and apply changes
+//!   metrics    how far both lag
 //! ```
 //! An LSN of this cluster is a commit timestamp. A position `p` means that all transactions below `p` have been consumed.
 
 mod inbound;
+mod metrics;
 mod outbound;
 pub mod pgoutput;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use meridian_clock::{TaskGroup, Timestamp};
 pub use meridian_sql_ddl::connection_string::without_password;
@@ -20,10 +23,15 @@ use meridian_txn::api::{Kv, KvError, KvTxn, LockMode, LockWait, ObjectLock, Obje
 
 pub use self::inbound::{Connector, Publisher, SUBSCRIPTIONS_MAX, TextRow};
 pub(super) use self::inbound::{run_subscription, subscription_fields, subscription_jobs, subscription_status};
+pub(super) use self::metrics::ReplicationGauges;
+pub use self::metrics::ReplicationMetrics;
 pub use self::outbound::ChangeStream;
 pub(super) use self::outbound::{Consumer, ReplicationConnection, SlotMoves, call_function, read_changes, remove_slots_of, slot_statuses};
 use super::Database;
 use crate::error::Result;
+
+/// How often a node reads the slots.
+const MAINTAIN_EVERY: Duration = Duration::from_secs(5);
 
 /// The startup parameter that asks for a replication connection.
 pub const REPLICATION_PARAMETER: &str = "replication";
@@ -31,8 +39,23 @@ pub const REPLICATION_PARAMETER: &str = "replication";
 /// Starts this node's share of the work on slots and subscriptions. Subscriptions reach their publishers through `connector`.
 pub fn start(database: &Arc<Database>, connector: Arc<dyn Connector>, tasks: &TaskGroup) {
     if database.connector.set(connector).is_ok() {
-        tasks.spawn(Box::pin(outbound::protect_slots(database.clone())));
+        tasks.spawn(Box::pin(maintain(database.clone())));
         super::upkeep::serve_jobs(database, tasks, &[JobKind::Subscription]);
+    }
+}
+
+/// Protects the positions of slots from garbage collection, and refreshes the metrics. Never returns.
+async fn maintain(database: Arc<Database>) {
+    let mut protections = Vec::new();
+    loop {
+        tokio::time::sleep(MAINTAIN_EVERY).await;
+        if !database.catalog.latest().forms.allows(crate::catalog::replication::SINCE) {
+            continue;
+        }
+        let protected = outbound::protect_slots(&database, &mut protections).await;
+        if let Err(error) = protected.and(metrics::count_stopped_subscriptions(&database).await) {
+            tracing::debug!(%error, "the state of logical replication could not be read");
+        }
     }
 }
 

@@ -1,12 +1,14 @@
 //! Applies the publisher's transactions. Those that arrive within a short time commit together as a group, so readers see whole ones, in their order.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
 use rustc_hash::FxHashMap;
 use tokio::time::{Instant, timeout_at};
 
+use super::super::metrics::OldestUnapplied;
 use super::super::pgoutput::{Frame, Lsn, Message, Relation, Value};
 use super::publisher::{Publisher, local_table};
 use super::row_batch::{PendingBatches, RowBatch};
@@ -52,6 +54,7 @@ pub(super) struct Applier<'w> {
     open: Option<Lsn>,
     /// When the open group is due.
     group_ends: Option<Instant>,
+    oldest_unapplied: Arc<OldestUnapplied>,
 }
 
 fn violation(message: &str) -> SqlError {
@@ -73,6 +76,7 @@ impl<'w> Applier<'w> {
         let (relations, targets, statements) = Default::default();
         let (next, confirmed) = (position, position.applied);
         Applier {
+            oldest_unapplied: worker.database.replication_gauges.register_applier(),
             worker,
             session,
             publisher,
@@ -104,6 +108,9 @@ impl<'w> Applier<'w> {
         self.start().await?;
         let (mut heard, mut next_feedback) = (Instant::now(), Instant::now());
         loop {
+            if self.open.is_none() && self.group_ends.is_none() {
+                *self.oldest_unapplied.lock() = None;
+            }
             let group_ends = self.group_ends.filter(|_| self.open.is_none());
             let received = match self.publisher.receive().now_or_never() {
                 Some(received) => Some(received),
@@ -169,7 +176,10 @@ impl<'w> Applier<'w> {
                 self.relations.insert(relation.id, relation);
             }
             (Message::Type(..) | Message::Origin(_), _) => {}
-            (Message::Begin(commit, ..), None) => self.open = Some(commit),
+            (Message::Begin(commit, micros, _), None) => {
+                self.open = Some(commit);
+                self.oldest_unapplied.lock().get_or_insert(micros);
+            }
             (Message::Commit(_, end, micros), Some(_)) => {
                 if end.0 > self.next.applied {
                     (self.next.applied, self.next.committed_micros) = (end.0, micros);

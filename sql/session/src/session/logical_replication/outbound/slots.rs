@@ -1,6 +1,5 @@
 //! Replication slots. A slot is a row of the cluster, so its consumer can go on at any node. A lock keeps a second consumer out.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_clock::Timestamp;
@@ -19,8 +18,8 @@ use crate::types::{Datum, Other};
 
 /// The slots of a cluster: `max_replication_slots`.
 const SLOTS_MAX: usize = 100;
-/// How often a node looks for the oldest slot.
-const PROTECT_EVERY: Duration = Duration::from_secs(5);
+/// Consumers confirm their position about this often. The metrics test only older positions for loss.
+const ACTIVE_LAG_MAX: Duration = Duration::from_secs(10);
 /// How long a session waits for a slot whose last consumer has just left.
 pub(super) const HANDOVER: LockWait = LockWait::Block(Some(Duration::from_secs(1)));
 
@@ -162,21 +161,23 @@ pub(in crate::session) async fn slot_statuses(kv: &dyn Kv) -> Result<Vec<SlotSta
 }
 
 /// Keeps a transaction open at each slot, which holds back garbage collection up to `--snapshot-age-max`. Every node does, so any can serve the slot.
-pub(in crate::session::logical_replication) async fn protect_slots(database: Arc<Database>) {
-    let mut held = Vec::new();
-    loop {
-        tokio::time::sleep(PROTECT_EVERY).await;
-        let (kv, catalog) = (&*database.kv, database.catalog.latest());
-        if !catalog.forms.allows(replication::SINCE) {
-            continue;
-        }
-        let slots = state::slots(&mut *reader(kv, Some(kv.follower_read_timestamp()))).await;
-        let Ok(slots) = slots.inspect_err(|error| tracing::debug!(%error, "replication slots could not be read")) else { continue };
-        let in_use = slots.values().filter(|slot| catalog.databases.contains_key(&slot.database));
-        let next: Vec<Box<dyn KvTxn>> = in_use.map(|slot| reader(kv, Some(consumed_at(slot.confirmed).min(kv.now())))).collect();
-        // The older ones end only after the newer ones have begun.
-        drop(std::mem::replace(&mut held, next));
-    }
+pub(in crate::session::logical_replication) async fn protect_slots(database: &Database, held: &mut Vec<Box<dyn KvTxn>>) -> Result<()> {
+    let (kv, catalog) = (&*database.kv, database.catalog.latest());
+    let read_at = kv.follower_read_timestamp();
+    let mut slots = state::slots(&mut *reader(kv, Some(read_at))).await?;
+    slots.retain(|_, slot| catalog.databases.contains_key(&slot.database));
+    // The older ones end only after the newer ones have begun.
+    *held = slots.values().map(|slot| reader(kv, Some(consumed_at(slot.confirmed).min(kv.now())))).collect();
+    let reads: Vec<_> = slots.values().map(|slot| lag_of(kv, slot.confirmed, read_at)).collect();
+    let lags = futures::future::try_join_all(reads).await?;
+    *database.replication_gauges.slots.lock() = lags;
+    Ok(())
+}
+
+/// The age of a position at the time when it was read. `None`: the slot is lost.
+async fn lag_of(kv: &dyn Kv, position: u64, read_at: Timestamp) -> Result<Option<Duration>> {
+    let lag = read_at.since(consumed_at(position).min(read_at));
+    Ok((lag < ACTIVE_LAG_MAX || reader_at(kv, position).await?.is_some()).then_some(lag))
 }
 
 /// A SQL function for slots. `caller`: role, database and process id.
