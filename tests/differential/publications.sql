@@ -85,4 +85,11 @@ ALTER TABLE parts ATTACH PARTITION mirrored FOR VALUES FROM (10) TO (20);
 SELECT * FROM pg_publication_tables WHERE pubname = 'some_rows';
 ALTER TABLE parts DETACH PARTITION mirrored;
 SELECT * FROM pg_publication_tables WHERE pubname = 'some_rows';
+
+-- A table that inherits through two parents is listed once.
+CREATE TABLE first_heir () INHERITS (a);
+CREATE TABLE second_heir () INHERITS (a);
+CREATE TABLE heir_of_both () INHERITS (first_heir, second_heir);
+ALTER PUBLICATION some_rows SET TABLE a WHERE (y > 0);
+SELECT * FROM pg_publication_tables WHERE pubname = 'some_rows' ORDER BY 3;
 DROP PUBLICATION some_rows, by_root;

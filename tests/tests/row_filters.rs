@@ -1,10 +1,10 @@
 //! Publications with `WHERE`: the events that consumers get.
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use meridian_tests::differential::servers::Meridian;
 
 use crate::logical_replication::{At, logical_postgres};
-use crate::stream_consumers::{CREATE_SLOT, changes};
+use crate::stream_consumers::{CREATE_SLOT, changes, consumer};
 
 const LARGE: &str = "(SELECT string_agg(md5(g::text), '') FROM generate_series(1, 2000) g)";
 
@@ -67,5 +67,48 @@ fn a_subscriber_has_exactly_the_matching_rows() -> Result<()> {
         publisher.run(sql)?;
         subscriber.wait_for(rows, &publisher.ask(&format!("{rows} WHERE is_shared AND id < 100"))?)?;
     }
+    Ok(())
+}
+
+#[test]
+fn a_filter_that_fails_costs_only_its_transaction() -> Result<()> {
+    let node = Meridian::start()?;
+    let at = At(node.port);
+    at.run("CREATE TABLE t (n int PRIMARY KEY, v text); CREATE PUBLICATION p FOR TABLE t WHERE (10 / n > 0)")?;
+    at.run(CREATE_SLOT)?;
+    ["1, 'earlier'", "0, 'failing'", "2, 'later'"].iter().try_for_each(|row| at.run(&format!("INSERT INTO t VALUES ({row})")))?;
+    let output = consumer(at).args(["-f", "-", "-E", &at.ask("SELECT pg_current_wal_lsn()")?]).output()?;
+    let [received, error] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+    assert!(received.contains("earlier\nC") && !received.contains("later"), "{received}");
+    let end = error.split_once("ends at ").and_then(|(_, rest)| rest.split_whitespace().next()).context(error.to_string())?;
+    at.run(&format!("SELECT pg_replication_slot_advance('s', '{end}')"))?;
+    assert!(events(at, "p")?.starts_with("I|"));
+    Ok(())
+}
+
+#[test]
+fn an_attached_table_shows_no_rows_outside_the_filter() -> Result<()> {
+    let node = Meridian::start()?;
+    let at = At(node.port);
+    at.run(
+        "CREATE TABLE whole (id int PRIMARY KEY) PARTITION BY LIST (id); CREATE TABLE part (id int PRIMARY KEY);
+        INSERT INTO part VALUES (1), (2); CREATE PUBLICATION p FOR TABLE whole WHERE (id > 1) WITH (publish_via_partition_root)",
+    )?;
+    let (attach, delete) = ("ALTER TABLE whole ATTACH PARTITION part DEFAULT", "DELETE FROM whole");
+    assert_eq!(at.ask(&format!("BEGIN; {attach}; {delete}; COMMIT"))?, "0A000");
+    [CREATE_SLOT, attach, delete].iter().try_for_each(|sql| at.run(sql))?;
+    assert!(events(at, "p")?.starts_with("D|"));
+    Ok(())
+}
+
+#[test]
+fn a_filter_cannot_use_what_could_be_dropped() -> Result<()> {
+    let node = Meridian::start()?;
+    let at = At(node.port);
+    at.run("CREATE TABLE t (v text); CREATE EXTENSION citext; CREATE TEXT SEARCH CONFIGURATION own (COPY = simple)")?;
+    let publish = |condition: &str| at.ask(&format!("CREATE PUBLICATION p FOR TABLE t WHERE ({condition})"));
+    assert_eq!(publish("v::citext = 'a'")?, "0A000");
+    assert_eq!(publish("to_tsvector('own', v) @@ 'a'")?, "0A000");
+    assert_eq!(publish("to_tsvector('english', v) @@ 'a' OR v = '\"@20000'")?, "");
     Ok(())
 }

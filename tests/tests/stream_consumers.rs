@@ -12,7 +12,7 @@ use crate::logical_replication::{At, logical_postgres, program};
 const PUBLISH: &str = "CREATE PUBLICATION p FOR ALL TABLES";
 pub(crate) const CREATE_SLOT: &str = "SELECT pg_create_logical_replication_slot('s', 'pgoutput')";
 
-fn consumer(at: At) -> Command {
+pub(crate) fn consumer(at: At) -> Command {
     let mut command = program("pg_recvlogical");
     command.args(["-d", &at.url(), "-S", "s", "--start", "-n", "-o", "proto_version=1", "-o", "publication_names=p"]);
     command
@@ -142,5 +142,11 @@ fn a_statement_that_the_server_retries_gets_its_changes_again() -> Result<()> {
         at.run(&format!("INSERT INTO log SELECT data FROM {}", changes("get", "NULL, NULL", "p")))?;
         assert_eq!(at.ask("SELECT count(*) FROM log")?, "4");
     }
+    at.run("INSERT INTO t VALUES (2)")?;
+    at.run(&format!(
+        "WITH c AS (SELECT * FROM {}), i AS (INSERT INTO log SELECT data FROM c) SELECT pg_replication_slot_advance('s', max(lsn)) FROM c",
+        changes("peek", "NULL, NULL", "p")
+    ))?;
+    assert_eq!(at.ask("SELECT count(*) FROM log")?, "8");
     Ok(())
 }

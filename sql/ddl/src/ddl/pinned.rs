@@ -84,8 +84,9 @@ impl DdlRun<'_> {
             };
             if old.len() != new.len() || old.iter().zip(1..).any(|(column, at)| column.id != at || new_id(at) != at) {
                 self.rewrite_definitions(Used::Object(oid), &format!("\"@{oid}"), &|tree| renumber(tree, oid, &new_id))?;
-                self.renumber_published_columns(oid, &new_id)?;
             }
+            // A column list may also have the ids of dropped columns.
+            self.renumber_published_columns(oid, &new_id)?;
         }
         Ok(())
     }

@@ -326,7 +326,8 @@ impl ExecutorFunctions for SessionFunctions {
                 Ok(crate::system_catalog::lsn(self.db.kv.now().as_raw()))
             }
             (name, args) if name.contains("_replication_slot") => {
-                Box::pin(super::logical_replication::call_function(&self.db, (self.role, self.database, self.pid), name, args)).await
+                let caller = (self.role, self.database, self.pid);
+                Box::pin(super::logical_replication::call_function(&self.db, caller, name, args, &mut self.slot_moves)).await
             }
             (name, [Datum::Int8(id)]) if let Some(command) = super::job_control::command_of(name) => {
                 Box::pin(super::job_control::apply(&self.db, (self.role, self.database), command, *id)).await

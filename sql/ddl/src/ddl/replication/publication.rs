@@ -87,7 +87,7 @@ impl DdlRun<'_> {
             }
         }
         self.check_column_lists(&publication)?;
-        self.check_row_filters(&publication)?;
+        self.check_row_filters(&publication, changes)?;
         all.publications.retain(|other| other.id != publication.id);
         all.publications.push(publication);
         all.publications.sort_by_key(|publication| publication.id);
@@ -180,6 +180,9 @@ impl DdlRun<'_> {
             all.extend(heirs.iter().filter_map(|heir| self.catalog().relations.get(heir)).map(|heir| heir.as_ref().clone()));
             next += 1;
         }
+        // A table can inherit through several parents.
+        let mut seen = std::collections::BTreeSet::new();
+        all.retain(|relation| seen.insert(relation.id));
         Ok(all)
     }
 

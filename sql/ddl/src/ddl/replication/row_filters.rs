@@ -8,13 +8,14 @@ use sqlparser::ast::Expr;
 use super::error;
 use crate::catalog::descriptor::{ColumnDescriptor, FIRST_USER_OID, Oid, RelationDescriptor};
 use crate::catalog::pinned::Definition;
+use crate::catalog::pinned::user_objects::has_pins;
 use crate::catalog::replication::Publication;
 use crate::ddl::DdlRun;
 use crate::ddl::pinned::uses_collation;
 use crate::ddl::remove::dependents;
-use crate::dependency::called_extensions;
+use crate::dependency::{called_extensions, of_definition};
 use crate::error::{Result, SqlError, SqlState};
-use crate::front::statement::ListChange;
+use crate::front::statement::{ListChange, PublicationChange};
 use crate::rights::check::columns;
 use crate::types::{DataType, NO_TYPMOD};
 
@@ -32,10 +33,28 @@ fn invalid_filter(detail: &str) -> SqlError {
     SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, "invalid publication WHERE expression").detail(detail)
 }
 
-/// Whether a pinned text has the OID of a user's object behind `marker`.
-fn names_user_object(pinned: &str, marker: &str) -> bool {
-    let oid = |rest: &str| rest.split(|c: char| !c.is_ascii_digit()).next()?.parse::<Oid>().ok();
-    pinned.split(marker).skip(1).filter_map(oid).any(|oid| oid >= FIRST_USER_OID)
+/// The binder checks a filter as the predicate of an index, and its errors say so.
+fn in_row_filter(error: SqlError) -> SqlError {
+    if error.code == SqlState::INVALID_OBJECT_DEFINITION {
+        return invalid_filter(NO_FUNCTIONS);
+    }
+    if error.message.starts_with("cannot use subquery") {
+        return invalid_filter("Subqueries are not allowed.");
+    }
+    let message = error.message.replace("argument of WHERE", "argument of PUBLICATION WHERE").replace("in index predicates", "in WHERE");
+    SqlError { message, ..error }
+}
+
+/// The OIDs that a pinned text has behind `marker`.
+fn oids_after(pinned: &str, marker: &str) -> impl Iterator<Item = Oid> {
+    pinned.split(marker).skip(1).filter_map(|rest| rest.split_once('"')?.0.parse().ok())
+}
+
+/// Whether a pinned text has a user's text search configuration or dictionary as a constant.
+fn has_text_search_object(pinned: &str) -> bool {
+    let has = |oid: Oid, ty: DataType| pinned.contains(&format!("'{oid}'::\"@{}\"", ty.0));
+    let mut oids = of_definition(pinned).into_iter().filter(|oid| *oid >= FIRST_USER_OID);
+    oids.any(|oid| has(oid, DataType::REGCONFIG) || has(oid, DataType::REGDICTIONARY))
 }
 
 impl DdlRun<'_> {
@@ -66,12 +85,8 @@ impl DdlRun<'_> {
     fn stored_row_filter(&self, relation: &RelationDescriptor, condition: &Expr) -> Result<String> {
         let mut table = self.holder_of(relation).clone();
         table.name.clone_from(&relation.name);
-        // The binder checks it as the predicate of an index.
         let bound = self.analyzer.expression(self.catalog(), Some(&table), condition, DataType::BOOL, NO_TYPMOD, "WHERE");
-        let pinned = bound.map_err(|error| match error.code == SqlState::INVALID_OBJECT_DEFINITION {
-            true => invalid_filter(NO_FUNCTIONS),
-            false => SqlError::new(error.code, error.message.replace("index predicate", "publication WHERE expression")),
-        })?;
+        let pinned = bound.map_err(in_row_filter)?;
         let stored = row_filter::with_ids(&pinned, columns(&table))?;
         let ids = row_filter::column_ids(&stored)?;
         let used: Vec<&ColumnDescriptor> = columns(&table).iter().filter(|column| ids.contains(&column.id)).collect();
@@ -82,13 +97,15 @@ impl DdlRun<'_> {
         let has_collation = |name: &str| {
             uses_collation(Definition::Condition, pinned, name) || used.iter().any(|column| column.collation.as_deref() == Some(name))
         };
-        let detail = if names_user_object(pinned, "\"@") || used.iter().any(|column| column.ty.is_own() || column.ty.extension().is_some())
-        {
+        let mut types = oids_after(pinned, "\"@").map(DataType).chain(used.iter().map(|column| column.ty));
+        let detail = if types.any(|ty| ty.is_own() || ty.extension().is_some()) {
             "User-defined types are not allowed."
-        } else if names_user_object(pinned, "\"@o") {
-            "User-defined operators are not allowed."
-        } else if names_user_object(pinned, "\"@f") || called_extensions(pinned).next().is_some() {
+        } else if has_pins(pinned) {
+            "User-defined operators and casts are not allowed."
+        } else if oids_after(pinned, "\"@f").next().is_some() || called_extensions(pinned).next().is_some() {
             NO_FUNCTIONS
+        } else if has_text_search_object(pinned) {
+            "User-defined text search configurations and dictionaries are not allowed."
         } else if self.current_database()?.collations.iter().any(|collation| has_collation(&collation.name)) {
             "User-defined collations are not allowed."
         } else if used.iter().any(|column| column.is_virtual || column.hidden) {
@@ -100,10 +117,15 @@ impl DdlRun<'_> {
     }
 
     /// Refuses the filter of a partitioned table whose partitions are published under their own names.
-    pub(super) fn check_row_filters(&self, publication: &Publication) -> Result<()> {
+    pub(super) fn check_row_filters(&self, publication: &Publication, changes: &[PublicationChange]) -> Result<()> {
         let mut filtered = publication.row_filters.keys().filter_map(|table| self.catalog().relations.get(table));
         let Some(table) = filtered.find(|table| !publication.is_via_root && self.has_partition_key(table)) else { return Ok(()) };
-        let message = format!("cannot use publication WHERE clause for relation \"{}\"", table.name);
+        let message = match changes {
+            [PublicationChange::Options(_)] => {
+                format!("cannot set parameter \"publish_via_partition_root\" to false for publication \"{}\"", publication.name)
+            }
+            _ => format!("cannot use publication WHERE clause for relation \"{}\"", table.name),
+        };
         let detail = "WHERE clause cannot be used for a partitioned table when publish_via_partition_root is false.";
         Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message).detail(detail))
     }
@@ -140,7 +162,12 @@ impl DdlRun<'_> {
         if !cascade {
             let what = format!("column {column} of table {}", self.shown(table));
             let lines: Vec<String> = found.iter().map(|filter| format!("{} depends on {what}", filter.shown)).collect();
-            return Err(dependents(&what, &lines.join("\n")));
+            let mut error = dependents(&what, &lines.join("\n"));
+            // PostgreSQL counts the column of each partition as an object.
+            if !self.partitions_below(table.id)?.is_empty() {
+                error.message = "cannot drop desired object(s) because other objects depend on them".into();
+            }
+            return Err(error);
         }
         let mut all = self.replication()?;
         for publication in &mut all.publications {

@@ -112,9 +112,13 @@ impl Encoder {
 
     /// An update that takes a row into or out of the row filter becomes an insert or a delete.
     pub async fn change(&mut self, mut change: Change, types: &Types) -> Result<()> {
+        // The transaction before is complete, even if this change fails.
+        if self.open.is_some_and(|(open, _)| open != change.commit) {
+            self.commit();
+        }
         for (side, at) in [(&mut change.old, change.commit.prev()), (&mut change.new, change.commit)] {
             if let Some(row) = &*side
-                && !self.passes_filter(&change.source, (&change.key, row), at, types).await?
+                && !self.passes_filter(&change.source, (&change.key, row), (at, change.commit), types).await?
             {
                 *side = None;
             }
@@ -179,12 +183,19 @@ impl Encoder {
         }
     }
 
-    /// Whether a row that is valid `at` a time satisfies the row filter of its table.
-    pub async fn passes_filter(&self, source: &Source, (key, row): (&Key, &Bytes), at: Timestamp, types: &Types) -> Result<bool> {
+    /// Whether a row that is valid `at` a time satisfies the row filter of its table. An error names the `commit` that changes it.
+    pub async fn passes_filter(
+        &self,
+        source: &Source,
+        (key, row): (&Key, &Bytes),
+        (at, commit): (Timestamp, Timestamp),
+        types: &Types,
+    ) -> Result<bool> {
         let Some(filter) = &source.filter else { return Ok(true) };
         let row = self.with_large_values((key, row), at, &filter.columns).await?;
         own::within_now(&types.seen, || filter.matches(key, &row, &*types.lookup)).map_err(|mut error| {
-            error.fields().context = Some(format!("row filter of table \"{}\"", source.relation.name));
+            let (name, end) = (&source.relation.name, Lsn(position_after(commit)));
+            error.fields().context = Some(format!("row filter of table \"{name}\", in the transaction that ends at {end}"));
             error
         })
     }

@@ -38,9 +38,9 @@ mod window;
 mod writer_checks;
 
 pub(in crate::session) use self::commands::ReplicationConnection;
-pub(in crate::session) use self::slot_changes::{SlotMoves, read_changes};
+pub(in crate::session) use self::slot_changes::read_changes;
 pub(super) use self::slots::protect_slots;
-pub(in crate::session) use self::slots::{call_function, remove_slots_of, slot_statuses};
+pub(in crate::session) use self::slots::{SlotMoves, call_function, remove_slots_of, slot_statuses};
 pub use self::stream::ChangeStream;
 pub(in crate::session) use self::stream::Consumer;
 use crate::cancel::CancelToken;

@@ -88,7 +88,7 @@ impl<'s> MovedRows<'s> {
 
     async fn passes_filter(&self, side: usize, row: (&Key, &Bytes), encoder: &Encoder) -> Result<bool> {
         let Side { source, types, at } = self.sides[side];
-        encoder.passes_filter(source, row, at, types).await
+        encoder.passes_filter(source, row, (at, self.sides[1].at), types).await
     }
 
     /// Returns the checksum of a side. `rows` gets the hash of each row's identity, with the hashes of the row and of its unique keys, and its key.

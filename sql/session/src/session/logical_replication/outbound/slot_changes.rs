@@ -9,12 +9,11 @@ use tokio::sync::mpsc;
 
 use super::super::pgoutput::{Frame, Lsn, Message};
 use super::commands::selection;
-use super::slots::{self, HANDOVER, consumed_at, position_after};
+use super::slots::{self, HANDOVER, SlotMoves, consumed_at, position_after};
 use super::stream::{ChangeReader, Consumer};
 use super::syntax::Options;
 use crate::catalog::descriptor::Oid;
 use crate::error::{Result, SqlError, SqlState};
-use crate::session::Database;
 use crate::system_catalog::lsn;
 use crate::types::{Datum, Other};
 
@@ -22,24 +21,6 @@ use crate::types::{Datum, Other};
 const FIRST_WINDOW: Duration = Duration::from_secs(1);
 
 type Emit<'e> = dyn FnMut(Vec<Datum>) -> Result<()> + Send + 'e;
-
-/// The slots that a transaction has moved, each with its position before.
-#[derive(Default)]
-pub(in crate::session) struct SlotMoves(Vec<(String, u64)>);
-
-impl SlotMoves {
-    pub fn mark(&self) -> usize {
-        self.0.len()
-    }
-
-    /// Undoes the moves since `mark`.
-    pub async fn undo(&mut self, database: &Database, mark: usize) -> Result<()> {
-        for (name, position) in self.0.split_off(mark.min(self.0.len())) {
-            Box::pin(slots::rewind(database, &name, position)).await?;
-        }
-        Ok(())
-    }
-}
 
 struct Arguments<'a> {
     slot: &'a str,
@@ -99,8 +80,7 @@ pub(in crate::session) async fn read_changes(
         stopped_at = emit_rows(receiver, rows_max, emit) => stopped_at?,
     };
     if let Some(moves) = moves {
-        moves.0.push((name.to_owned(), slot.confirmed));
-        slots::advance(&database, name, stopped_at.unwrap_or(position_after(until))).await?;
+        moves.advance(&database, (name, &slot), stopped_at.unwrap_or(position_after(until))).await?;
     }
     Ok(())
 }

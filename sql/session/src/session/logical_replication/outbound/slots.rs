@@ -112,9 +112,27 @@ pub(super) async fn advance(database: &Database, name: &str, position: u64) -> R
     move_slot(database, name, position, u64::max).await
 }
 
-/// Moves a slot back to `position`, unless it is before that.
-pub(super) async fn rewind(database: &Database, name: &str, position: u64) -> Result<u64> {
-    move_slot(database, name, position, u64::min).await
+/// The slots that a transaction has moved, each with its position before. A retry inside the server must read their changes again.
+#[derive(Default)]
+pub(in crate::session) struct SlotMoves(Vec<(String, u64)>);
+
+impl SlotMoves {
+    pub(super) async fn advance(&mut self, database: &Database, (name, slot): (&str, &Slot), position: u64) -> Result<u64> {
+        self.0.push((name.to_owned(), slot.confirmed));
+        advance(database, name, position).await
+    }
+
+    pub fn mark(&self) -> usize {
+        self.0.len()
+    }
+
+    /// Undoes the moves since `mark`.
+    pub async fn undo(&mut self, database: &Database, mark: usize) -> Result<()> {
+        for (name, position) in self.0.split_off(mark.min(self.0.len())) {
+            Box::pin(move_slot(database, &name, position, u64::min)).await?;
+        }
+        Ok(())
+    }
 }
 
 async fn move_slot(database: &Database, name: &str, position: u64, choose: fn(u64, u64) -> u64) -> Result<u64> {
@@ -186,6 +204,7 @@ pub(in crate::session) async fn call_function(
     caller: (Oid, Oid, i32),
     function: &str,
     args: &[Datum],
+    moves: &mut SlotMoves,
 ) -> Result<Datum> {
     let (role, of, pid) = caller;
     check_allowed(database, role)?;
@@ -209,7 +228,7 @@ pub(in crate::session) async fn call_function(
                 let message = format!("cannot advance replication slot to {target}, minimum is {least}");
                 return Err(SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
             }
-            advance(database, name, target.min(database.kv.now().as_raw())).await?
+            moves.advance(database, (name, &slot), target.min(database.kv.now().as_raw())).await?
         }
         _ => return Err(SqlError::unsupported(format!("function {function}"))),
     };

@@ -97,6 +97,15 @@ fn explain(error: SqlError) -> SqlError {
     lost.detail(error.message).hint("Create a new slot, and copy the tables again.")
 }
 
+/// Publications contradict each other from `commit` on. Changes are decoded with the definitions of their time, so a later repair is not enough.
+fn in_definitions_of(commit: Timestamp, error: SqlError) -> SqlError {
+    if error.code != SqlState::FEATURE_NOT_SUPPORTED {
+        return error;
+    }
+    let hint = "Repair the publications. Then advance the slot past the repair, and copy the tables that have changed meanwhile.";
+    error.detail(format!("The publications conflict at position {}.", Lsn(position_after(commit)))).hint(hint)
+}
+
 impl ChangeStream {
     pub(super) async fn open(
         session: &mut Session,
@@ -198,7 +207,10 @@ impl ChangeReader {
         self.database.kv.wait_past(until).await;
         while self.after < until {
             let end = if until.since(self.after) > reach { self.after.plus(reach) } else { until };
-            self.advance(end, &mut encoder).await.map_err(explain)?;
+            if let Some(shorter) = self.try_advance(end, &mut encoder).await.map_err(explain)? {
+                reach = shorter;
+                continue;
+            }
             encoder.flush().await?;
             // The receiver may have enough.
             yield_to_keepalives(&self.cancel).await?;
@@ -216,13 +228,9 @@ impl ChangeReader {
             let until = if is_behind { self.after.plus(reach) } else { now.max(self.after) };
             sleep(POLL_LAG).await;
             self.database.kv.wait_past(until).await;
-            match self.advance(until, encoder).await {
-                // The window was too large for its temporary files. Nothing of it was sent.
-                Err(error) if error.code == SqlState::CONFIGURATION_LIMIT_EXCEEDED && until.since(self.after) > POLL_EVERY => {
-                    reach = until.since(self.after) / 2;
-                    continue;
-                }
-                outcome => outcome?,
+            if let Some(shorter) = self.try_advance(until, encoder).await? {
+                reach = shorter;
+                continue;
             }
             _protection = reader(&*self.database.kv, Some(until));
             if encoder.has_frames() || started >= next_report {
@@ -239,6 +247,16 @@ impl ChangeReader {
         }
     }
 
+    /// Returns a shorter length if the window was too large for its temporary files. Nothing of it was sent then.
+    async fn try_advance(&mut self, until: Timestamp, encoder: &mut Encoder) -> Result<Option<Duration>> {
+        let Err(error) = self.advance(until, encoder).await else { return Ok(None) };
+        if error.code == SqlState::CONFIGURATION_LIMIT_EXCEEDED && until.since(self.after) > POLL_EVERY {
+            return Ok(Some(until.since(self.after) / 2));
+        }
+        // An operator may skip the transaction that fails, so the consumer needs those before it.
+        encoder.flush().await.and(Err(error))
+    }
+
     /// Encodes all up to `until`. A schema change that concerns a published table is a window by itself.
     async fn advance(&mut self, until: Timestamp, encoder: &mut Encoder) -> Result<()> {
         for commit in self.schema_changes(until).await? {
@@ -246,7 +264,11 @@ impl ChangeReader {
             let catalog = self.database.catalog.snapshot_at(commit).await?;
             self.check_publications(&catalog)?;
             let types = Types::of(&catalog, self.of, &self.view);
-            let sources = own::within_now(&types.seen, || Sources::of(catalog, self.of, &self.selection, Some(&self.sources)))?;
+            let sources = own::within_now(&types.seen, || Sources::of(catalog, self.of, &self.selection, Some(&self.sources)));
+            let sources = match sources {
+                Ok(sources) => sources,
+                Err(error) => return self.send_window(commit.prev(), encoder).await.and(Err(in_definitions_of(commit, error))),
+            };
             if !sources.is_same(&self.sources) {
                 self.send_window(commit.prev(), encoder).await?;
                 let (before, after) = ((&self.sources, &self.types), (&sources, &types));

@@ -73,12 +73,34 @@ impl Session {
         Ok(())
     }
 
+    /// Fails if the transaction has written rows that ATTACH or DETACH PARTITION has brought under another row filter.
+    fn check_filtered_partitions(&self, before: &CatalogSnapshot, after: &CatalogSnapshot, written: &FxHashSet<Oid>) -> Result<()> {
+        if written.is_empty() || !markers::are_needed(after, self.database) {
+            return Ok(());
+        }
+        let former_holder = |id: Oid| before.relations.get(&id).map(|old| old.partition.as_ref().map_or(id, |of| of.table));
+        for publication in Definitions::in_database(after, self.database)?.publications.iter().filter(|of| !of.row_filters.is_empty()) {
+            let old = published_tables(before, self.database, &[publication])?;
+            for table in published_tables(after, self.database, &[publication])? {
+                let Some(former) = former_holder(table.id).filter(|former| *former != table.holder.id) else { continue };
+                let is_filtered = table.row_filter.is_some() || old.iter().any(|old| old.id == table.id && old.row_filter.is_some());
+                if is_filtered && (written.contains(&former) || written.contains(&table.holder.id)) {
+                    let message = "cannot both attach or detach a partition and change its table's rows in one transaction";
+                    let detail = format!("Publication \"{}\" has a row filter for it.", publication.name);
+                    return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message).detail(detail).hint("Use two transactions."));
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Fails if the transaction has both rewritten a table and written its rows, and a consumer can get neither the whole table nor the difference.
     pub(in crate::session) fn check_published_rewrites(&self) -> Result<()> {
         let Some(changes) = self.txn.as_ref().and_then(|txn| txn.changes.as_ref()) else { return Ok(()) };
         let (before, after) = (self.db.catalog.latest(), changes.snapshot());
         let storage = |catalog: &CatalogSnapshot, id: &Oid| Some(catalog.relations.get(id)?.table()?.storage_id);
         let mut written = self.env.functions.statistics.monitor().written();
+        self.check_filtered_partitions(&before, after, &written)?;
         written.retain(|id| storage(&before, id).zip(storage(after, id)).is_some_and(|(old, new)| old != new));
         if written.is_empty() {
             return Ok(());
