@@ -9,12 +9,23 @@ const UNRELATED: &str = "create role r#; create schema s#; create type e# as enu
     create type c# as (e e#); create function f#(int) returns int immutable return $1 + 1;
     create table u# (id serial primary key, e e#, d d# default f#(1)); create view v# as select id, f#(d) from u#;
     create statistics st# on e, d from u#; create policy p on u# using (id > 0);
-    create trigger g before insert on u# for each row execute function pass(); comment on index u#_pkey is 'key';";
+    create trigger g before insert on u# for each row execute function pass(); comment on index u#_pkey is 'key';
+    create materialized view m# as select id from u# with no data;
+    create table w# (id int) partition by list (id); create table wp# partition of w# default;";
+
+/// All objects of these kinds are stored in two descriptors, so creating them takes quadratic time.
+/// Every twentieth group has them, or each group with `MERIDIAN_ALL_UNRELATED=1`.
+const IN_SHARED_DESCRIPTORS: &str = "create operator s#.=== (leftarg = int, rightarg = int, function = int4eq);
+    create cast (e# as int) with inout; create text search configuration ts# (copy = simple); create collation co# from \"C\";
+    create publication pu# for table u#;";
 
 async fn add_unrelated(client: &mut Client, groups: std::ops::Range<usize>) {
-    for first in groups.step_by(20) {
-        let script: String = (first..first + 20).map(|group| UNRELATED.replace('#', &group.to_string())).collect();
-        client.run(&script).await.unwrap();
+    let shared_step = if std::env::var_os("MERIDIAN_ALL_UNRELATED").is_some() { 1 } else { 20 };
+    for (template, step) in [(UNRELATED, 1), (IN_SHARED_DESCRIPTORS, shared_step)] {
+        let scripts: Vec<String> = groups.clone().step_by(step).map(|group| template.replace('#', &group.to_string())).collect();
+        for batch in scripts.chunks(20) {
+            client.run(&batch.concat()).await.unwrap();
+        }
     }
 }
 

@@ -305,7 +305,9 @@ impl<'a> ChangeLocks<'a> {
                 before.routines.get(&oid).is_some_and(|overloads| overloads.routines.iter().any(|routine| is_gone(routine.id)))
             }
             Kind::UserObjects => {
-                before.user_objects_of(oid).iter().any(|old| after.user_object(oid, old.id).is_none_or(|new| new.body != old.body))
+                // Both lists are ordered by OID.
+                let mut remaining = after.user_objects_of(oid).iter();
+                before.user_objects_of(oid).iter().any(|old| remaining.find(|new| new.id == old.id).is_none_or(|new| new.body != old.body))
             }
             Kind::Comment | Kind::Statistics => false,
         }

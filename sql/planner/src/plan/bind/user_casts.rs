@@ -33,7 +33,10 @@ impl Binder<'_> {
     /// The user's cast between two types, or between the elements of two array types.
     pub(super) fn user_cast(&self, from: DataType, to: DataType) -> Option<UserCast> {
         self.visible_casts().next()?;
-        let between = |from: DataType, to: DataType| self.visible_casts().find(|cast| (cast.from, cast.to) == (from.base(), to.base()));
+        let between = |from: DataType, to: DataType| {
+            let bases = (from.base(), to.base());
+            self.visible_casts().find(|cast| (cast.from, cast.to) == bases)
+        };
         between(from, to).or_else(|| between(from.base().element()?, to.element()?)).filter(|_| from.base() != to.base())
     }
 
