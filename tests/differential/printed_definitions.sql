@@ -98,6 +98,12 @@ drop domain posix_code;
 select 'a'::code as a, 'a'::code as b, 'a'::text as c group by rollup (a) order by 1;
 select 'a'::code as a group by rollup (a) having 'a'::code is null;
 
+-- BETWEEN SYMMETRIC is printed as comparisons.
+create table either_order (i int check (i between symmetric 3 and 1), t text check (t not between symmetric 'b' and 'a'));
+create index either_order_part on either_order (i) where t is null and i between symmetric 2 and 1;
+select pg_get_constraintdef(oid), pg_get_constraintdef(oid, true) from pg_constraint where conrelid = 'either_order'::regclass order by conname;
+select pg_get_expr(indpred, indrelid) from pg_index where indexrelid = 'either_order_part'::regclass;
+
 -- A dump is restored with an empty search path.
 create extension citext;
 set search_path = '';

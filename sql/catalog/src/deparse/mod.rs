@@ -272,10 +272,7 @@ impl Printer<'_> {
             Expr::IsNotDistinctFrom(a, b) => {
                 Printed { text: format!("NOT {}", wrapped(self.compare(a, "IS DISTINCT FROM", b))), binding: Binding::Not }
             }
-            Expr::Between { expr, negated: false, low, high } => {
-                self.join(&[self.compare(expr, ">=", low), self.compare(expr, "<=", high)], true)
-            }
-            Expr::Between { expr, low, high, .. } => self.join(&[self.compare(expr, "<", low), self.compare(expr, ">", high)], false),
+            Expr::Between { expr, negated, low, high } => self.between(expr, *negated, low, high),
             Expr::Like { negated, expr, pattern, escape_char: None, .. } => {
                 self.compare(expr, if *negated { "!~~" } else { "~~" }, pattern)
             }
@@ -457,6 +454,17 @@ impl Printer<'_> {
         let binding = if and { Binding::And } else { Binding::Or };
         let term = |p: &Printed| if self.pretty && p.binding > binding { p.text.clone() } else { parenthesised(p) };
         Printed { text: terms.iter().map(term).collect::<Vec<_>>().join(if and { " AND " } else { " OR " }), binding }
+    }
+
+    /// `BETWEEN` as comparisons. `SYMMETRIC` tries both orders of the bounds.
+    fn between(&self, value: &Expr, is_negated: bool, low: &Expr, high: &Expr) -> Printed {
+        let (with_low, with_high) = if is_negated { ("<", ">") } else { (">=", "<=") };
+        let ordered =
+            |low: &Expr, high: &Expr| self.join(&[self.compare(value, with_low, low), self.compare(value, with_high, high)], !is_negated);
+        match ExprNode::of(low) {
+            Some(ExprNode::SymmetricBound { low }) => self.join(&[ordered(low, high), ordered(high, low)], is_negated),
+            _ => ordered(low, high),
+        }
     }
 
     /// `left op right`, each side seen in the type that the other gives it.
