@@ -15,7 +15,7 @@ use meridian_replication::span_config::SpanConfig;
 use meridian_sql::catalog::descriptor::ROOT_ROLE_OID;
 use meridian_sql::catalog::snapshot::CatalogSnapshot;
 use meridian_sql::error::{Result, SqlError, SqlState};
-use meridian_sql_jobs::{Handler, JobKind, JobSpec, Run, Schedule};
+use meridian_sql_jobs::{Handler, JobId, JobKind, JobSpec, Run, Schedule};
 use meridian_storage::Key;
 use meridian_storage::key::CLUSTER_PREFIX;
 use meridian_txn::System;
@@ -163,6 +163,16 @@ impl Archive {
             .map_err(|error| SqlError::new(SqlState::DATA_CORRUPTED, format!("the archive's state: {error}")))?;
         *self.seen.lock() = found.as_ref().map(|(_, state)| state.clone());
         Ok(found)
+    }
+
+    /// The archiver's job, if a user has paused it. A recent heartbeat in `state` rules that out.
+    pub async fn paused_job(&self, state: &State) -> Result<Option<JobId>> {
+        let heartbeat = state.archiver.map_or(state.started, |(_, at)| at);
+        if self.cluster.kv().now().since(heartbeat.timestamp()) < TAKEOVER_AFTER {
+            return Ok(None);
+        }
+        let job = self.cluster.database.jobs().get(JobId::new(JobKind::Archive, 0)).await?;
+        Ok(job.filter(|job| job.is_paused).map(|job| job.spec.id()))
     }
 
     /// Starts the archive or changes its settings. Returns the new settings.

@@ -96,8 +96,8 @@ pub(super) async fn wait(cluster: &Cluster, id: JobId, progress: &Progress) -> R
             Ok(None) => break Err(SqlError::new(SqlState::UNDEFINED_OBJECT, format!("job {id} does not exist"))),
             Err(error) => break Err(error.hint(format!("SHOW JOBS shows whether job {id} goes on."))),
         };
-        progress
-            .begin(&format!("job {id} is {}, {}", job.status(), job.progress.phase), Some(job.progress.total).filter(|total| *total > 0));
+        let phase = format!("job {id} is {}, {}", job.status(), job.progress.phase);
+        progress.begin(phase.trim_end_matches(", "), Some(job.progress.total).filter(|total| *total > 0));
         progress.add(job.progress.done);
         match (job.state, job.error.as_ref().map(SqlError::from)) {
             (State::Succeeded, _) => break Ok(()),

@@ -240,6 +240,10 @@ impl BackupService {
                 .restorable
                 .map_or_else(|| "no instant can be restored yet".to_owned(), |at| format!("restorable up to: {at} ({age} s ago)")),
         ]);
+        lines.extend(match self.archive.paused_job(&state).await {
+            Ok(job) => job.map(|id| format!("warning: the archive is paused until RESUME JOB {id}")),
+            Err(error) => Some(format!("warning: the archive's job cannot be read: {}", error.message)),
+        });
         lines.extend(state.lag.iter().flat_map(|lag| lag.describe()));
         if self.is_store_encrypted && state.restorable.is_some() && state.key.is_none() {
             lines.push("warning: this node's store is encrypted, and the archive is not".into());

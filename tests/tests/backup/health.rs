@@ -96,3 +96,18 @@ fn a_backup_does_not_expire_while_it_is_read() -> Result<()> {
     })?;
     wait_until("the first backup expires", LIMIT, || !list().contains(&first)).map(drop)
 }
+
+#[test]
+fn the_status_names_the_job_of_a_paused_archive() -> Result<()> {
+    let scratch = Scratch::new("archive-paused")?;
+    let server = start(&scratch, "node", port(796))?;
+    meridian(&server, &["backup", "archive", "start", "--to", "target"])?;
+    catch_up(&server)?;
+    sql(&server, "defaultdb", &["PAUSE JOBS SELECT job_id FROM meridian_jobs WHERE job_type = 'BACKUP ARCHIVE'"])?;
+    let remedy = || status(&server, "warning: the archive is paused until ");
+    wait_until("a warning", LIMIT, || remedy().is_some())?;
+    sql(&server, "defaultdb", &[&remedy().context("a warning")?])?;
+    catch_up(&server)?;
+    ensure!(remedy().is_none());
+    Ok(())
+}
