@@ -77,6 +77,8 @@ fn a_filter_that_fails_costs_only_its_transaction() -> Result<()> {
     at.run("CREATE TABLE t (n int PRIMARY KEY, v text); CREATE PUBLICATION p FOR TABLE t WHERE (10 / n > 0)")?;
     at.run(CREATE_SLOT)?;
     ["1, 'earlier'", "0, 'failing'", "2, 'later'"].iter().try_for_each(|row| at.run(&format!("INSERT INTO t VALUES ({row})")))?;
+    let count = |limits: &str| at.ask(&format!("SELECT count(*) FROM {}", changes("peek", limits, "p")));
+    assert_eq!([count("NULL, 1")?, count("NULL, 5")?], ["4", "22012"]);
     let output = consumer(at).args(["-f", "-", "-E", &at.ask("SELECT pg_current_wal_lsn()")?]).output()?;
     let [received, error] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
     assert!(received.contains("earlier\nC") && !received.contains("later"), "{received}");

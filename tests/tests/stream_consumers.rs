@@ -120,6 +120,7 @@ fn functions_return_and_consume_whole_transactions() -> Result<()> {
             (format!("SELECT {}", all.replace("'s'", "'missing'")), "42704"),
             (format!("SELECT {}", all.replace("'s'", "NULL")), "22004"),
             (format!("SELECT {}", all.replace(", 'p'", "")), "0A000"),
+            (format!("SELECT {}", all.replace("_binary", "")), "0A000"),
             (format!("SELECT {}", changes("get", "NULL, NULL", "missing")), "42704"),
         ] {
             assert_eq!(at.ask(&sql)?, state, "{sql}");

@@ -196,7 +196,11 @@ impl Encoder {
         own::within_now(&types.seen, || filter.matches(key, &row, &*types.lookup)).map_err(|mut error| {
             let (name, end) = (&source.relation.name, Lsn(position_after(commit)));
             error.fields().context = Some(format!("row filter of table \"{name}\", in the transaction that ends at {end}"));
-            error
+            let hint = format!(
+                "To skip that transaction, first consume the changes up to {}. Then advance the slot to its end.",
+                Lsn(commit.as_raw())
+            );
+            error.hint(hint)
         })
     }
 

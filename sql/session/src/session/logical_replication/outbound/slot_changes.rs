@@ -68,16 +68,20 @@ pub(in crate::session) async fn read_changes(
     slots::check_database(name, &slot, consumer.of)?;
     let (selection, format) = selection(&options)?;
     let mut reader = ChangeReader::open(consumer, selection, consumed_at(slot.confirmed)).await?;
+    if rows_max.is_some_and(i64::is_negative) {
+        return Ok(());
+    }
     let now = database.kv.now();
     let until = until.map_or(now, |position| consumed_at(position).min(now));
     let (sender, receiver) = mpsc::channel(1);
     let encoder = reader.encoder(format, sender);
     let reach = if rows_max.is_some() { FIRST_WINDOW } else { Duration::MAX };
-    // An error also closes the channel, so the reader's outcome is looked at first.
+    let mut rows = std::pin::pin!(emit_rows(receiver, rows_max, emit));
+    // An error also closes the channel, so the reader's outcome is looked at first. It counts only if the rows before it are too few.
     let stopped_at = tokio::select! {
         biased;
-        Err(error) = reader.read_until(until, reach, encoder) => return Err(error),
-        stopped_at = emit_rows(receiver, rows_max, emit) => stopped_at?,
+        Err(error) = reader.read_until(until, reach, encoder) => Some(rows.await?.ok_or(error)?),
+        stopped_at = &mut rows => stopped_at?,
     };
     if let Some(moves) = moves {
         moves.advance(&database, (name, &slot), stopped_at.unwrap_or(position_after(until))).await?;
