@@ -207,6 +207,12 @@ impl Clock {
         self.inner.raise(Timestamp::from_unix_nanos(self.inner.physical().unix_nanos))
     }
 
+    /// [`Clock::tick`], but at or above `now().latest`. No clock takes such a reading for past before it is made.
+    pub fn tick_at_latest(&self) -> Timestamp {
+        let latest = self.now().latest;
+        self.inner.raise(latest).max(latest)
+    }
+
     /// A hybrid reading for a message to a peer, with the error the peer should allow for: how far the reading may lie ahead of
     /// true time. That is more than this node's own error when a third node with a wider bound has moved the hybrid part.
     pub fn stamp(&self) -> (Timestamp, u64) {

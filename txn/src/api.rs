@@ -4,6 +4,7 @@
 //! evaluator for; nothing below names a SQL type.
 
 mod calls;
+pub(crate) mod change_log;
 mod lock_mode;
 mod notifications;
 mod object_locks;
@@ -31,6 +32,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
 pub use self::calls::{CallFailure, CallHandler, FORWARDED_CALLS};
+pub use self::change_log::{ChangeChunk, ChangeStore, PolledCommits, RecordReader, RecordedCommit};
 pub use self::lock_mode::{LockMode, ObjectLock};
 pub(crate) use self::notifications::{Delivery, QueueShare};
 pub use self::notifications::{Inbox, Listener, Notification, NotificationLoss, NotificationQueue, Publication};
@@ -507,6 +509,10 @@ pub trait Kv: Send + Sync + fmt::Debug {
         let _ = changes;
         Ok(Vec::new())
     }
+    /// What [`KvTxn::record_change`] has stored. `None`: the cluster's version is below 10.
+    fn change_store(&self) -> Option<&dyn ChangeStore> {
+        None
+    }
     /// Waits until every clock of the cluster has passed `at` (T3).
     async fn wait_past(&self, at: Timestamp) {
         let _ = at;
@@ -862,6 +868,21 @@ pub trait KvTxn: Send {
     /// Buffers a delete.
     fn delete(&mut self, key: Key) -> Result<(), KvError> {
         self.write(key, None, Expect::AsRead)
+    }
+    /// Appends a record for change streams. Savepoints and [`KvTxn::spill`] apply to it. Equal headers are stored once.
+    ///
+    /// With a `placement`, the record stays in the range of `row`, or of another row with the same placement. Only from cluster version 10 on.
+    fn record_change(&mut self, row: &Key, placement: Option<u64>, header: &Bytes, body: &[u8]) -> Result<(), KvError> {
+        let _ = (row, placement, header, body);
+        Err(KvError::Internal("this transaction records no changes".into()))
+    }
+    /// Whether the transaction has records. Its commit then needs a label and a write.
+    fn has_recorded_changes(&self) -> bool {
+        false
+    }
+    /// Sets [`RecordedCommit::label`].
+    fn label_changes(&mut self, label: Bytes) {
+        let _ = label;
     }
     /// Whether new rows of an index, all of whose entries lie in `within`, can be laid early.
     fn can_lay(&self, within: &Span) -> bool {

@@ -109,7 +109,9 @@ impl Node {
         on.tasks.spawn(leaseholders.clone().run_mark_eviction());
         let node = Arc::new(Node { gateway, version, broadcast });
         let system = System::new(node.clone());
-        on.tasks.spawn(leaseholders.clone().collect_garbage(period, protection.clone(), system.clone()));
+        let (versions, pieces) =
+            (leaseholders.clone().collect_garbage(period, protection.clone(), system.clone()), leaseholders.clone().expire_pieces());
+        on.tasks.spawn(async move { _ = futures::future::join(versions, pieces).await });
         on.tasks.spawn(protection.keep(id, system, clock));
         node
     }
@@ -281,6 +283,10 @@ impl Kv for Node {
     async fn export(&self, export: &Export) -> Result<ExportPage, KvError> {
         self.check_backups()?;
         self.gateway.export(export).await
+    }
+
+    fn change_store(&self) -> Option<&dyn crate::api::ChangeStore> {
+        self.gateway.router.all_know(meridian_storage::Version::LARGE_CLUSTERS).then_some(&*self.gateway.router)
     }
 
     async fn led_spans(&self, changes: Option<(Timestamp, Timestamp)>) -> Result<Vec<(Span, bool)>, KvError> {

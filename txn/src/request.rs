@@ -17,6 +17,7 @@ use meridian_storage::mvcc::{AttemptId, Direction, Export, ExportPage};
 use meridian_storage::{Key, Span};
 use serde::{Deserialize, Serialize};
 
+use crate::api::change_log::{ChangeChunk, PieceId, PolledCommits};
 use crate::api::{Columns, Handed, KvError, LockStrength, LockWait, Locking};
 use crate::counter::{CountRule, CountState, Numbers};
 use crate::digest::Digest;
@@ -264,6 +265,15 @@ pub struct SpilledPage {
     pub is_checked: bool,
 }
 
+/// What a request of a commit stores for change streams, in its own proposal.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Attachment {
+    /// Pieces at keys that the request writes.
+    pub pieces: Vec<(PieceId, Bytes)>,
+    /// The anchor, the label and the chunks, if the request can commit or stage the transaction.
+    pub entry: Option<(Key, Bytes, Vec<ChangeChunk>)>,
+}
+
 /// A request.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Request {
@@ -352,12 +362,35 @@ pub enum Request {
     ReportCommit { anchor: Key, at: Timestamp, keys: Vec<Key> },
     /// `Unlock` of many keys, each with the strength to keep. From cluster version 10.
     UnlockKeys { keys: Vec<(Key, Option<LockStrength>)> },
+    /// A request of the commit of a transaction that has recorded changes. This and the following: from cluster version 10.
+    Recorded(Box<Request>, Box<Attachment>),
+    /// Stores pieces ahead of their commit, or removes those without a value.
+    WritePieces { pieces: Vec<(PieceId, Option<Bytes>)> },
+    /// Answered with `Pieces`.
+    ReadPieces { pieces: Vec<PieceId> },
+    /// The commit entries in `span` above the position `after`, up to the header's timestamp, which is past (O3).
+    PollCommits { span: Span, after: Timestamp },
 }
 
 impl Request {
+    /// The request without its attachment.
+    pub(crate) fn bare(&self) -> &Request {
+        if let Request::Recorded(inner, _) = self { inner } else { self }
+    }
+
+    /// Separates the request from its attachment.
+    pub(crate) fn detach(self) -> (Request, Option<Box<Attachment>>) {
+        if let Request::Recorded(inner, attachment) = self { (*inner, Some(attachment)) } else { (self, None) }
+    }
+
+    /// Undoes [`Self::detach`].
+    pub(crate) fn attach(self, attachment: Option<Box<Attachment>>) -> Request {
+        if let Some(attachment) = attachment { Request::Recorded(Box::new(self), attachment) } else { self }
+    }
+
     /// Whether the leaseholder may have to wait for another client: such a call gets a long deadline.
     pub fn may_wait_for_locks(&self) -> bool {
-        match self {
+        match self.bare() {
             Request::Get { gets } => gets.iter().any(|g| g.lock.is_some()),
             Request::Scan(scan) => scan.lock.is_some(),
             Request::OnePhase { .. } | Request::CheckedOnePhase { .. } | Request::Intents { .. } | Request::Fill { .. } => true,
@@ -485,6 +518,12 @@ pub enum Response {
     Spilled(SpilledPage),
     /// To `Export`.
     Exported(ExportPage),
+    /// To `Recorded`, in place of `Committed(at)` or `Landed`: the commit entry has this position.
+    Stamped { at: Timestamp, is_committed: bool, position: Timestamp },
+    /// To `ReadPieces`: those that exist.
+    Pieces(Vec<(PieceId, Bytes)>),
+    /// To `PollCommits`.
+    Commits(PolledCommits),
 }
 
 /// Why a range did not do as asked.
@@ -573,6 +612,8 @@ pub enum Envelope {
     BatchWithRows { batch: Batch, mapping: Bytes },
     /// How far the replicas of this node can be read. Answered with `Vec<(RangeDescriptor, Timestamp)>`.
     ClosedTimestamps,
+    /// `Request::PollCommits` for all ranges that this node leads. Answered with `(Vec<Span>, PolledCommits)`.
+    PollCommits { after: Timestamp, until: Timestamp },
 }
 
 /// The outcome of [`Envelope::DelegatedCommit`].

@@ -42,6 +42,8 @@ pub enum Mechanism {
     JobFence,
     /// B4: a layer of a backup names the spans that it has, and the archiver copies the others later. Off: it claims all of them.
     LayerCoverage,
+    /// O3: a poll for commit entries ends below one whose transaction is undecided. Off: it skips that entry.
+    UndecidedEntries,
 }
 
 impl Mechanism {
@@ -63,6 +65,7 @@ impl Mechanism {
         Mechanism::AbsentKeyValidation,
         Mechanism::JobFence,
         Mechanism::LayerCoverage,
+        Mechanism::UndecidedEntries,
     ];
 
     /// All of them.

@@ -303,12 +303,12 @@ impl SnapshotReceiver {
 
     fn write_piece(&self, incoming: &mut Incoming, space: Space, pairs: Pairs) -> Result<(), String> {
         let range = incoming.descriptor.id;
-        let (lower, upper) = match space {
-            Space::Data | Space::Lock => mvcc::engine_span(&incoming.descriptor.span),
-            Space::Meta => layout::carried_bounds(range),
+        let bounds = match space {
+            Space::Data | Space::Lock => mvcc::change_log::replicated_spans(&incoming.descriptor.span).to_vec(),
+            Space::Meta => vec![(space, layout::carried_bounds(range))],
             Space::Log => return Err("a snapshot has no log".into()),
         };
-        if pairs.iter().any(|(key, _)| *key < lower || *key >= upper) {
+        if !bounds.iter().any(|(of, (lower, upper))| *of == space && pairs.iter().all(|(key, _)| lower <= key && key < upper)) {
             return Err(format!("{range}: a key outside the span"));
         }
         feed(&mut incoming.crc, space, &pairs);

@@ -179,9 +179,8 @@ impl Replica {
 /// Adds to `batch` the removal of all that a replica of `range` has: the rows in `spans`, its records, and the mark of a snapshot.
 pub(crate) fn wipe(batch: &mut Batch, range: RangeId, spans: impl IntoIterator<Item = Span>) {
     for span in spans {
-        let (start, end) = mvcc::engine_span(&span);
-        for space in [Space::Data, Space::Lock] {
-            batch.delete_range(space, start.clone(), end.clone());
+        for (space, (start, end)) in mvcc::change_log::replicated_spans(&span) {
+            batch.delete_range(space, start, end);
         }
     }
     let (start, end) = layout::replica_meta_bounds(range);

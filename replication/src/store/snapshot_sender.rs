@@ -185,8 +185,8 @@ struct Rows<'a> {
 
 impl<'a> Rows<'a> {
     fn new(view: &'a dyn Reader, descriptor: &RangeDescriptor, piece_bytes: usize) -> Self {
-        let data = mvcc::engine_span(&descriptor.span);
-        let left = vec![(Space::Meta, layout::carried_bounds(descriptor.id)), (Space::Lock, data.clone()), (Space::Data, data)];
+        let mut left = vec![(Space::Meta, layout::carried_bounds(descriptor.id))];
+        left.extend(mvcc::change_log::replicated_spans(&descriptor.span).into_iter().rev());
         Rows { view, left, piece_bytes, pieces: 0, crc: crc32fast::Hasher::new() }
     }
 

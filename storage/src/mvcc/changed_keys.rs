@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 
 use super::format;
 use super::key_prefixes::{KeyPrefixes, PREFIX_BYTES_MAX, shared_bytes};
-use crate::engine::{Batch, BatchOp, Space};
+use crate::engine::Batch;
 use crate::key::INDEX_PREFIX_BYTES;
 
 /// Keys of one chunk.
@@ -78,10 +78,8 @@ impl ChangedKeys {
     /// Notes the versions of a batch that has just been applied.
     pub(crate) fn note(&self, batch: &Batch) {
         let mut open = None;
-        for op in &batch.ops {
-            if let BatchOp::Put { space: Space::Data, key, .. } = op
-                && let Ok((length, ts)) = format::split_data_key(key)
-            {
+        for key in super::version_keys(batch) {
+            if let Ok((length, ts)) = format::split_data_key(key) {
                 open.get_or_insert_with(|| self.open.lock()).push(&key[..length], ts, batch.ops.len() >= DENSE_BATCH_OPS);
             }
         }

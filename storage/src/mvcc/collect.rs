@@ -247,8 +247,7 @@ pub fn checksum_state(reader: &dyn Reader, span: &Span) -> Result<Checksum> {
     if span.is_empty() {
         return Ok(sum);
     }
-    let (lower, upper) = format::engine_span(span);
-    for space in [Space::Data, Space::Lock] {
+    for (space, (lower, upper)) in super::change_log::replicated_spans(span) {
         let mut cursor = reader.cursor(space, &lower, &upper)?;
         cursor.seek_to_first();
         while cursor.valid() {

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::format::{self, KeyBuf};
 use super::read::{to_next_key, to_version};
-use crate::engine::{Batch, BatchOp, Reader, Result, Space, StorageError};
+use crate::engine::{Batch, Reader, Result, Space, StorageError};
 use crate::key::{Key, Span};
 
 /// A page ends after this many bytes.
@@ -81,8 +81,7 @@ impl WrittenVersions {
     /// Copies the keys out of `batch`.
     pub fn of(batch: &Batch) -> Result<Self> {
         let mut written = WrittenVersions { keys: Vec::new(), ends: Vec::with_capacity(batch.ops.len()), newest: Timestamp::ZERO };
-        for op in &batch.ops {
-            let BatchOp::Put { space: Space::Data, key, .. } = op else { continue };
+        for key in super::version_keys(batch) {
             written.newest = written.newest.max(format::split_data_key(key)?.1);
             written.keys.extend_from_slice(key);
             written.ends.push(written.keys.len());

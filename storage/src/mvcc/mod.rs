@@ -10,7 +10,9 @@
 //! `format` says how all this looks on disk, `read` how it is found, `collect` how old versions go, `cut` where a span
 //! is cut so that several can read it. `intent_cursor` walks over intents, `spill` has those of running transactions, and `split_key` halves a range.
 //! `export` reads versions for backups. `changed_keys` tells collection where to look, as `key_prefixes`.
+//! [`change_log`] has what transactions record for change streams.
 
+pub mod change_log;
 mod changed_keys;
 mod collect;
 mod cut;
@@ -152,11 +154,18 @@ pub struct Written<'b> {
     pub ts: Timestamp,
 }
 
+/// The engine keys of the versions that a batch puts.
+fn version_keys(batch: &Batch) -> impl Iterator<Item = &Bytes> {
+    batch.ops.iter().filter_map(|op| match op {
+        BatchOp::Put { space: Space::Data, key, .. } if change_log::without_prefix(key).is_none() => Some(key),
+        _ => None,
+    })
+}
+
 /// The versions that a batch puts, those of one index together.
 pub fn written(batch: &Batch) -> Result<SmallVec<[Written<'_>; 4]>> {
     let mut all: SmallVec<[Written<'_>; 4]> = SmallVec::new();
-    for op in &batch.ops {
-        let BatchOp::Put { space: Space::Data, key, .. } = op else { continue };
+    for key in version_keys(batch) {
         let (n, ts) = format::split_data_key(key)?;
         let key = &key[..n];
         match all.last_mut() {
@@ -181,7 +190,7 @@ pub fn settles(batch: &Batch) -> bool {
 pub fn is_metadata(batch: &Batch) -> bool {
     static TABLES_START: LazyLock<Bytes> = LazyLock::new(|| engine_bound(&[TABLE_PREFIX, 0, 0, 0, 2]));
     batch.ops.iter().all(|op| match op {
-        BatchOp::Put { key, .. } => *key < *TABLES_START,
+        BatchOp::Put { key, .. } => change_log::without_prefix(key).unwrap_or(key) < &TABLES_START[..],
         BatchOp::Delete { .. } | BatchOp::DeleteRange { .. } => true,
     })
 }

@@ -1,4 +1,4 @@
-//! The order of a change stream that writers record, as a model that is explored exhaustively. The server does not use this protocol yet.
+//! The order of a change stream that writers record, as a model that is explored exhaustively.
 //!
 //! A transaction that writes published rows also writes a *commit entry* at its anchor, in the proposal of its staging record or of its one-phase
 //! commit. The anchor's leaseholder stamps the entry with a *position*: it raises its hybrid clock to `now().latest`, and takes the commit timestamp

@@ -198,12 +198,25 @@ impl KvTxn for Txn {
     }
 
     fn is_spill_due(&self) -> bool {
-        self.should_spill()
+        self.should_spill() || self.has_many_records()
     }
 
     async fn spill(&mut self) -> Result<(), KvError> {
         self.check_open()?;
-        self.spill_if_due().await
+        self.spill_if_due().await?;
+        if self.has_many_records() { Box::pin(self.store_records()).await } else { Ok(()) }
+    }
+
+    fn record_change(&mut self, row: &Key, placement: Option<u64>, header: &Bytes, body: &[u8]) -> Result<(), KvError> {
+        self.append_record(row, placement, header, body)
+    }
+
+    fn has_recorded_changes(&self) -> bool {
+        self.has_records()
+    }
+
+    fn label_changes(&mut self, label: Bytes) {
+        self.recording.get_or_insert_default().label = Some(label);
     }
 
     fn rely_on(&mut self, known: &Arc<[Known]>, whole: Option<&Known>, at: Timestamp) {
@@ -394,11 +407,14 @@ impl KvTxn for Txn {
     }
 
     fn savepoint(&mut self) -> Savepoint {
-        self.buffer.savepoint()
+        let savepoint = self.buffer.savepoint();
+        self.recording.iter_mut().for_each(|recording| recording.records.savepoint(savepoint.0));
+        savepoint
     }
 
     fn release(&mut self, savepoint: Savepoint) {
         self.buffer.release(savepoint);
+        self.recording.iter_mut().for_each(|recording| recording.records.release(savepoint.0));
         if !self.buffer.has_savepoints() {
             self.lock_log.clear();
         }
@@ -411,6 +427,7 @@ impl KvTxn for Txn {
         }
         self.buffer.rollback_to(savepoint)?;
         self.roll_back_spilled(savepoint);
+        self.recording.iter_mut().for_each(|recording| recording.records.rollback_to(savepoint.0));
         self.buffer_charge.set(&self.gateway.config.memory, self.buffer.bytes());
         self.reads.insisted.rollback_to(savepoint);
         self.packed.rollback_to(savepoint);
@@ -427,6 +444,9 @@ impl KvTxn for Txn {
     async fn commit(&mut self) -> Result<Timestamp, KvError> {
         self.check_open()?;
         let _stay = self.stay_if_large().await;
+        if self.has_records() {
+            Box::pin(self.store_records_ahead()).await?;
+        }
         let announcement = if self.writes_watched() { Some(Box::pin(self.announce()).await?) } else { None };
         self.state = State::Doomed;
         let (mut id, writes) = (self.id.take(), self.has_writes());
@@ -449,11 +469,12 @@ impl KvTxn for Txn {
         if let Some(mut id) = id.filter(|_| writes) {
             id.outcome = transaction_ids::Outcome::of(&outcome);
         }
+        let position = self.finish_recording(&outcome);
         self.let_go();
         // T3, C10: an error depends on what was seen, too.
         let seen = if controls::off(Control::SeenVersions) { Timestamp::ZERO } else { self.seen };
         let depends_on = match &outcome {
-            Ok(at) if self.has_writes() => seen.max(*at),
+            Ok(at) if self.has_writes() => seen.max(*at).max(position),
             _ => seen,
         };
         self.gateway.wait_past(depends_on).await;

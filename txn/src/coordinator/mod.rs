@@ -14,6 +14,7 @@
 //! | `kv_txn` | the entry points |
 //! | `buffer`, `bulk` | writes and savepoints; intents of a bulk load, written early |
 //! | `spill`, `spilled_reads` | writes and locks that outgrow memory, as intents; reading them back |
+//! | `change_records`, `recording` | records for change streams; their way to the leaseholders |
 //! | `fetch`, `pages`, `reads` | reads; many spans at once; the read set |
 //! | `prefetched_rows`, `private_spans` | reads that need no request: rows that came with their index entries; new tables |
 //! | `constraint_reads` | reads that are validated at every isolation level |
@@ -34,6 +35,7 @@ mod absent_keys;
 mod backup;
 mod buffer;
 mod bulk;
+mod change_records;
 mod changed_rows;
 mod commit;
 mod constraint_reads;
@@ -55,6 +57,7 @@ mod prefetched_rows;
 mod private_spans;
 mod range_groups;
 mod reads;
+mod recording;
 mod row_locks;
 mod session_locks;
 mod snapshot_reads;
@@ -180,6 +183,7 @@ pub(crate) struct Txn {
     /// What `buffer` takes of the node's memory.
     buffer_charge: Charge,
     bulk: Option<Bulk>,
+    recording: Option<Box<recording::Recording>>,
     unspilled: spill::Unspilled,
     /// A bulk load was part of this attempt, even if `bulk` has been taken to its end.
     wrote_bulk: bool,
@@ -276,6 +280,7 @@ impl Txn {
             buffer: WriteBuffer::default(),
             buffer_charge: Charge::default(),
             bulk: None,
+            recording: None,
             unspilled: spill::Unspilled::default(),
             wrote_bulk: false,
             reads: ReadSet::default(),
@@ -522,6 +527,7 @@ impl Txn {
     /// to its commit are removed here.
     fn let_go(&mut self) {
         self.abandon_bulk();
+        self.discard_records();
         self.forget_origin();
         if !self.locked.is_empty() {
             self.gateway.router.release_locks(self.attempt, std::mem::take(&mut self.locked));

@@ -81,7 +81,7 @@ impl Leaseholders {
 
     /// Adds to a miss those that the rest of `request` would have.
     pub(super) fn probe(&self, state: Option<&RangeState>, header: &Header, request: &Request, blocked: Blocked) -> Blocked {
-        with_misses(blocked, || match request {
+        with_misses(blocked, || match request.bare() {
             Request::Get { gets } => self.touch_gets(state, header, gets),
             Request::Scans { scans } => self.touch_scans(state, scans),
             Request::Validate { reads, at } => self.touch_reads(state, reads, *at),

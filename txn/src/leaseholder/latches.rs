@@ -170,6 +170,11 @@ impl Latches {
         woken
     }
 
+    /// Whether set `id` is held.
+    pub fn is_held(&self, id: LatchId) -> bool {
+        self.sets.contains_key(&id)
+    }
+
     /// Frees set `id` and wakes the requests that wait for it.
     pub fn release(&mut self, id: LatchId) {
         let Some(held) = self.sets.remove(&id) else { return };

@@ -19,6 +19,8 @@
 //!   early_intents  how others read and lock beside those intents (W3, W5)
 //!   fill         entries of a new index, beside those who change its rows (F1)
 //!   export       versions for backups (B1); `change_buffer` spares its polls a scan
+//!   commit_entries  the positions of transactions in change streams (O2); `commit_poll` and `commit_index` find them (O3)
+//!   change_pieces   the recorded changes of those transactions
 //!   ingest       the rows of a restore (B2)
 //!   counters     numbers in order, given out from memory (S1–S5)
 //!   records      transaction records: staging, final states, pushes, recovery (C5–C7)
@@ -36,8 +38,12 @@
 mod ahead;
 mod cache;
 mod change_buffer;
+mod change_pieces;
 mod cluster;
 mod column_scan;
+mod commit_entries;
+mod commit_index;
+mod commit_poll;
 mod contention;
 mod counters;
 mod dead_runs;
@@ -162,6 +168,7 @@ pub struct Leaseholders {
     /// For the tasks that a request leaves behind.
     this: Weak<Leaseholders>,
     gc_ttl: OnceLock<Duration>,
+    snapshot_age_max: OnceLock<Duration>,
     closed_lead: OnceLock<Duration>,
     programs: RwLock<Option<Arc<dyn ProgramEvaluator>>>,
     served: RwLock<Served>,
@@ -223,6 +230,7 @@ impl Leaseholders {
             router: OnceLock::new(),
             this: this.clone(),
             gc_ttl: OnceLock::new(),
+            snapshot_age_max: OnceLock::new(),
             closed_lead: OnceLock::new(),
             programs: RwLock::new(None),
             served: RwLock::default(),
@@ -241,6 +249,7 @@ impl Leaseholders {
 
     pub(crate) fn attach(&self, host: Arc<dyn RangeHost>, router: Weak<dyn Cluster>, config: &Config) {
         let _ = self.gc_ttl.set(config.gc_ttl);
+        let _ = self.snapshot_age_max.set(config.snapshot_age_max);
         let _ = self.closed_lead.set(config.closed_lead);
         self.memory.rows.set(config.row_cache_bytes);
         self.memory.columns.set(config.column_cache_bytes);
@@ -282,6 +291,14 @@ impl Leaseholders {
         match self.engine.get() {
             Some(engine) => engine,
             None => unreachable!("a request was evaluated before the node was assembled"),
+        }
+    }
+
+    /// The engine for background work outside of an evaluation.
+    fn unpaced_reader(&self) -> &dyn Reader {
+        match self.engine.get() {
+            Some(paced) => &*paced.engine,
+            None => self.reader(),
         }
     }
 
@@ -405,6 +422,8 @@ impl Leaseholders {
                 Ok(Response::Done)
             }
             Request::Export(export) => Box::pin(self.export(state, header, export)).await,
+            Request::PollCommits { span, after } => Box::pin(self.poll_commits(state, header, span, *after)).await,
+            Request::ReadPieces { pieces } => Box::pin(self.read_pieces(state, header, pieces)).await,
             Request::Split { key } => self.split(state, key).await,
             Request::Clear { span, horizon } => self.clear(state, header, span, *horizon).await,
             Request::Learn { target, fate, key } => {
@@ -560,14 +579,14 @@ impl Leaseholders {
     /// Requests that end in a proposal.
     async fn change(&self, state: &Arc<RangeState>, header: &Header, request: &Request) -> Result<Response, Refusal> {
         let (since, mut stay, mut loads) = (Instant::now(), Stay::default(), Loads::default());
-        let writes = match request {
+        let writes = match request.bare() {
             Request::OnePhase { writes, .. } | Request::BoundedOnePhase { writes, .. } => writes.len(),
             Request::Intents { writes, .. } | Request::Spill { writes, .. } => writes.len(),
             Request::SpillLocks { locks, .. } => locks.len(),
             Request::Fill { entries, .. } => entries.len(),
             Request::Ingest { entries } => entries.len(),
             // Only large transactions send this.
-            Request::ResolveSpan { .. } | Request::RollBackSpilled { .. } => usize::MAX,
+            Request::ResolveSpan { .. } | Request::RollBackSpilled { .. } | Request::WritePieces { .. } => usize::MAX,
             _ => 0,
         };
         if matches!(request, Request::Spill { .. } | Request::SpillLocks { .. } | Request::Fill { .. } | Request::Ingest { .. })
@@ -598,7 +617,11 @@ impl Leaseholders {
                 self.try_one_phase(state, header, *at, writes, reads, if *remote_reads { *at } else { Timestamp::MAX })
             }
             Request::BoundedOnePhase { at, limit, writes, reads } => self.try_one_phase(state, header, *at, writes, reads, *limit),
-            Request::Intents { at, anchor, writes, stage } => self.try_intents(state, header, *at, anchor, writes, stage.as_deref()),
+            Request::Intents { at, anchor, writes, stage } => {
+                self.try_intents(state, header, *at, anchor, (writes, false), stage.as_deref())
+            }
+            Request::Recorded(inner, attachment) => self.try_recorded(state, header, inner, attachment),
+            Request::WritePieces { pieces } => self.try_write_pieces(state, pieces),
             Request::Stage { at, anchor, keys } => self.try_stage(state, header, *at, anchor, keys),
             Request::CommitRecord { at, anchor } => self.try_commit_record(state, header, *at, anchor),
             Request::Finish { anchor, at, keys } => self.try_finish(state, header, anchor, *at, keys),
@@ -634,6 +657,8 @@ impl Leaseholders {
             | Request::LockedKeys { .. }
             | Request::Clear { .. }
             | Request::Export(_)
+            | Request::PollCommits { .. }
+            | Request::ReadPieces { .. }
             | Request::CheckedOnePhase { .. }
             | Request::Split { .. } => Err(KvError::Internal("not a change".into()).into()),
         }

@@ -27,6 +27,7 @@ use tokio::sync::oneshot;
 use super::ahead::Readers;
 use super::cache::Cache;
 use super::change_buffer::ChangeBuffer;
+use super::commit_index::CommitIndex;
 use super::counters::{Counters, Says};
 use super::gc_plan::GcProgress;
 use super::intent_free::IntentFreeSpan;
@@ -101,6 +102,8 @@ pub struct Inner {
     pub recent: RecentWrites,
     /// The versions that the next poll for changes will ask for.
     pub changes: ChangeBuffer,
+    /// The commit entries that the next polls will ask for.
+    pub commits: CommitIndex,
     /// How far garbage collection has come.
     pub gc_progress: GcProgress,
     /// Counters whose numbers are given out from memory.
@@ -157,6 +160,7 @@ impl RangeState {
                 settled: IntentFreeSpan::default(),
                 recent: RecentWrites::default(),
                 changes: ChangeBuffer::default(),
+                commits: CommitIndex::default(),
                 gc_progress: GcProgress::default(),
                 counters: Counters::default(),
                 // A1.

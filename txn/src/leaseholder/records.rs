@@ -34,7 +34,7 @@ enum Decision {
 }
 
 impl Leaseholders {
-    fn load(&self, anchor: &Key, attempt: AttemptId) -> Result<Option<Record>, Blocked> {
+    pub(super) fn load(&self, anchor: &Key, attempt: AttemptId) -> Result<Option<Record>, Blocked> {
         match mvcc::record(self.reader(), anchor, attempt)? {
             Some(bytes) => Record::decode(&bytes).map(Some).map_err(|e| KvError::Corruption(e).into()),
             None => Ok(None),
@@ -162,7 +162,8 @@ impl Leaseholders {
         let mut batch = Batch::new();
         for (anchor, attempt) in records {
             self.reported.remove(*attempt);
-            if self.load(anchor, *attempt)?.is_some_and(|record| matches!(record.status, Status::Committed { .. })) {
+            if let Some(Record { status: Status::Committed { at }, .. }) = self.load(anchor, *attempt)? {
+                self.keep_outcome_in_entry(&mut batch, anchor, *attempt, at)?;
                 mvcc::delete_record(&mut batch, anchor, *attempt);
             }
         }
@@ -328,7 +329,7 @@ impl Leaseholders {
     }
 }
 
-fn taken_for_dead(anchor: &Key) -> Blocked {
+pub(super) fn taken_for_dead(anchor: &Key) -> Blocked {
     RetryCause::TakenForDead.at(anchor.clone()).into()
 }
 

@@ -120,13 +120,15 @@ impl Leaseholders {
     }
 
     /// Lays intents; in the anchor's range the staging record goes into the same proposal if nothing was pushed.
+    ///
+    /// `is_recorded`: an unread insert over a tombstone is pushed, so that its transaction is stamped again, after the one that deleted the row (O2).
     pub(super) fn try_intents(
         &self,
         state: &Arc<RangeState>,
         header: &Header,
         at: Timestamp,
         anchor: &Key,
-        writes: &[Write],
+        (writes, is_recorded): (&[Write], bool),
         stage: Option<&[Key]>,
     ) -> Result<Outcome, Blocked> {
         if stage.is_none()
@@ -168,7 +170,8 @@ impl Leaseholders {
                 // An earlier one-phase request has committed after all, or recovery has.
                 Checked::Own(committed) => return Ok(Outcome::Answer(Response::Committed(committed))),
                 Checked::Above(newest) => {
-                    need = need.max(newest);
+                    let follows_delete = is_recorded && write.landing == Landing::Absent && newest > Timestamp::ZERO;
+                    need = need.max(newest).max(if follows_delete { at.next() } else { at });
                     fresh.push(write);
                 }
             }

@@ -17,6 +17,7 @@
 
 mod cache;
 mod calls;
+mod change_store;
 mod combined;
 mod delegation;
 mod demand;

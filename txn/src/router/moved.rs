@@ -54,6 +54,10 @@ pub(super) fn first_key(request: &Request) -> Option<&Key> {
         Request::RollBackSpilled { span, .. } | Request::ScanSpilled { span, .. } => Some(&span.start),
         Request::BeginValidation { anchor, .. } => Some(anchor),
         Request::Fill { entries, .. } => entries.first().map(|(key, _)| key),
+        Request::Recorded(inner, _) => first_key(inner),
+        Request::WritePieces { pieces } => pieces.first().map(|((key, ..), _)| key),
+        Request::ReadPieces { pieces } => pieces.first().map(|(key, ..)| key),
+        Request::PollCommits { span, .. } => Some(&span.start),
         Request::Export(export) => Some(&export.span.start),
         Request::Ingest { entries } => entries.first().map(|(key, _)| key),
     }

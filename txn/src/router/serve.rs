@@ -53,6 +53,7 @@ impl Router {
                 self.encode(DiskReads::of(pin!(span.scope(pin!(answer)))).await)
             }
             Envelope::ClosedTimestamps => postcard::to_stdvec(&self.closed_timestamps()),
+            Envelope::PollCommits { after, until } => postcard::to_stdvec(&Box::pin(self.leaseholders.poll_all(after, until)).await),
             Envelope::Call(body) => Ok(self.answer_call(body).await),
             Envelope::GroupRequests { .. } => return Err("a one-way message came as a KV request".into()),
             Envelope::Nearby(batch) => {
@@ -84,8 +85,8 @@ impl Router {
     }
 
     async fn serve_batch(&self, batch: Batch) -> Result<Response, Refusal> {
-        match batch.request {
-            Request::CheckedOnePhase { elsewhere, mut at, writes, reads } => {
+        match batch.request.detach() {
+            (Request::CheckedOnePhase { elsewhere, mut at, writes, reads }, attachment) => {
                 let (header, reach, mut pushes) = (batch.header, at.plus(ONE_PHASE_REACH), 0);
                 loop {
                     for (range, part) in &elsewhere {
@@ -94,6 +95,7 @@ impl Router {
                         Box::pin(self.serve_one(check)).await.map_err(|refusal| self.of_another(*range, refusal))?;
                     }
                     let request = Request::OnePhase { at, writes: writes.clone(), reads: reads.clone(), remote_reads: true };
+                    let request = request.attach(attachment.clone());
                     match self.serve_one(Batch { range: batch.range, header, request, forward: batch.forward }).await? {
                         // Somebody has read there meanwhile. It is no trip from here to look at the other reads again.
                         Response::Pushed(to) if pushes < PUSHES_HERE && to <= reach.min(self.clock.now().latest) => {
@@ -103,7 +105,7 @@ impl Router {
                     }
                 }
             }
-            _ => self.serve_one(batch).await,
+            (request, attachment) => self.serve_one(Batch { request: request.attach(attachment), ..batch }).await,
         }
     }
 

@@ -27,7 +27,7 @@ pub(super) fn serve(trailer: &[u8]) -> Span {
 
 /// The span of evaluating `request` at the leaseholder.
 pub(super) fn execute(range: RangeId, request: &Request) -> Span {
-    let name = match request {
+    let name = match request.bare() {
         Request::Get { .. } => "kv.get",
         Request::Scan(_) | Request::Scans { .. } => "kv.scan",
         Request::Validate { .. } => "kv.validate",

@@ -79,6 +79,7 @@ impl Txn {
             return Ok(Round::Again);
         };
         self.stats.replications += 1;
+        let answers = answers.into_iter().map(|(asked, answer)| (asked, answer.map(|response| self.without_stamp(response)))).collect();
         match take_answers(answers, at, intents)? {
             Some(round) => Ok(round),
             None if intents.is_complete() && by_record => self.commit_record(commit.anchor, at, intents).await,
@@ -107,12 +108,12 @@ impl Txn {
                 let stages = !staged && route.span.contains(anchor);
                 staged |= stages;
                 let writes = chunk.iter().map(|write| commit.writes[*write].clone()).collect();
-                let request = Request::Intents { at, anchor: anchor.clone(), writes, stage: stages.then(keys) };
+                let request = self.with_records(Request::Intents { at, anchor: anchor.clone(), writes, stage: stages.then(keys) });
                 parts.push(Part { route: route.clone(), request, of: Asked { writes: chunk, stages } });
             }
             if !staged && route.span.contains(anchor) {
                 staged = true;
-                let request = Request::Stage { at, anchor: anchor.clone(), keys: keys() };
+                let request = self.with_records(Request::Stage { at, anchor: anchor.clone(), keys: keys() });
                 parts.push(Part { route, request, of: Asked { writes: Vec::new(), stages: true } });
             }
         }
@@ -146,7 +147,8 @@ impl Txn {
         let route = router.route(anchor).await?;
         self.went([&route]);
         self.stats.replications += 1;
-        match router.send(&route, &header, Request::CommitRecord { at, anchor: anchor.clone() }).await {
+        let request = self.with_records(Request::CommitRecord { at, anchor: anchor.clone() });
+        match router.send(&route, &header, request).await.map(|response| self.without_stamp(response)) {
             Ok(Response::Committed(at)) => Ok(Round::Committed(at)),
             Ok(Response::Pushed(to)) => Ok(Round::Pushed(to)),
             Ok(other) => Err(unexpected(&other)),

@@ -91,6 +91,7 @@ impl Txn {
             (None, Some(first)) => first.key.clone(),
             (None, None) => return self.commit_without_writes().await,
         };
+        self.attach_records(&anchor);
         let bytes: usize = writes.iter().map(|w| w.key.len() + w.value.as_ref().map_or(0, |v| v.len()) + 64).sum();
         let commit = Commit {
             writes: &writes,

@@ -75,7 +75,8 @@ impl Txn {
         self.count(route);
         self.went([route]);
         let (header, checked) = (self.header(), matches!(request, Request::CheckedOnePhase { .. }));
-        match self.through(route, &writes[0].key, pin!(router.send(route, &header, request)), progress).await? {
+        let answer = self.through(route, &writes[0].key, pin!(router.send(route, &header, self.with_records(request))), progress).await?;
+        match answer.map(|response| self.without_stamp(response)) {
             Ok(Response::Committed(at)) => {
                 self.stats.replications += 1;
                 Ok(Round::Committed(at))
