@@ -59,7 +59,7 @@ impl At {
     }
 
     /// The lines of `meridian changes` up to now.
-    fn changes(self, flags: &[&str]) -> Result<Vec<Value>> {
+    pub(crate) fn changes(self, flags: &[&str]) -> Result<Vec<Value>> {
         let until = self.ask("SELECT pg_current_wal_lsn()")?;
         let (is_done, output) = self.meridian(&[&["changes", "--until", &until], flags].concat())?;
         ensure!(is_done, "{output}");
@@ -67,7 +67,7 @@ impl At {
     }
 }
 
-fn ask(client: &mut Client, sql: &str) -> Result<String> {
+pub(crate) fn ask(client: &mut Client, sql: &str) -> Result<String> {
     let answer = client.simple(sql)?;
     let row = |row: &Vec<Option<String>>| row.iter().map(|value| value.as_deref().unwrap_or("NULL")).collect::<Vec<_>>().join("|");
     Ok(answer.error.map_or_else(|| answer.rows.iter().map(row).collect::<Vec<_>>().join(" "), |error| error.sqlstate))
@@ -421,10 +421,15 @@ fn writes_beside_a_schema_change_are_published() -> Result<()> {
     let transactions = ["ALTER TABLE t ALTER v TYPE int USING v * 2", "TRUNCATE t; INSERT INTO t VALUES (2)"];
     assert_eq!(published(at, keyless, no_truncate, &transactions)?, "insert t {v:2}");
 
-    assert_eq!(at.ask("ALTER TABLE t ALTER v TYPE text; UPDATE t SET v = 'x'")?, "0A000");
-    assert_eq!(at.ask("TRUNCATE t; INSERT INTO t VALUES (3); TRUNCATE t")?, "0A000");
-    assert_eq!(at.ask("INSERT INTO t VALUES (3); ALTER PUBLICATION p DROP TABLE t")?, "0A000");
-    assert_eq!(at.ask("ALTER PUBLICATION p DROP TABLE t; DELETE FROM t; ALTER PUBLICATION p ADD TABLE t")?, "0A000");
+    // Versions do not tell what these have done, so only a slot gets them exactly.
+    let consume = || at.changes(&["--slot", "s", "--publication", "p"]);
+    consume()?;
+    at.run("ALTER TABLE t ALTER v TYPE text; UPDATE t SET v = 'x'")?;
+    at.run("TRUNCATE t; INSERT INTO t VALUES (3); TRUNCATE t")?;
+    at.run("INSERT INTO t VALUES (4); ALTER PUBLICATION p DROP TABLE t; DELETE FROM t; ALTER PUBLICATION p ADD TABLE t")?;
+    let rows: Vec<Value> =
+        consume()?.iter().filter(|line| line["op"] != "commit").map(|line| json!([line["op"], line["row"]["v"]])).collect();
+    assert_eq!(json!(rows), json!([["update", "x"], ["insert", "3"], ["insert", "4"]]));
     at.run("CREATE TABLE seeded (v int); INSERT INTO seeded VALUES (1); ALTER PUBLICATION p ADD TABLE seeded")
 }
 

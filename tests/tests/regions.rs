@@ -79,6 +79,12 @@ fn a_django_shop_takes_the_trips_that_the_manual_says() -> Result<()> {
     let lines = "SELECT count(*) FROM shop_line GROUP BY crdb_region ORDER BY crdb_region";
     ensure!(psql(&url, &[lines])? == "20\n20\n20");
     ensure!(psql(&url, &["UPDATE shop_tenant SET crdb_region = 'ap-south' WHERE slug = 'eu-west-read-0'", lines])? == "20\n18\n22");
+
+    psql(&url, &["CREATE PUBLICATION shop FOR ALL TABLES", "SELECT pg_create_logical_replication_slot('shop', 'pgoutput')"])?;
+    for (node, region) in regions.nodes().zip(REGIONS) {
+        let trips = django(&regions, node, &["customer.py", &format!("{region}-published")])?;
+        ensure!(trips.lines().filter(|row| manual.contains(row)).count() == 4, "with all tables published, in {region}:\n{trips}");
+    }
     output_of(Command::new(binary()).args(["check", "--database", "shop", "--url", &url])).map(drop)
 }
 

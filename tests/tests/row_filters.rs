@@ -43,7 +43,7 @@ fn filtered_events_are_those_of_postgresql() -> Result<()> {
         assert!(expected.starts_with(kinds), "{publications}: {expected}");
         assert_eq!(events(meridian, publications)?, expected, "{publications}");
     }
-    assert_eq!(events(meridian, "high,updates")?, "0A000");
+    assert_eq!(events(meridian, "high,updates")?, events(postgres, "high,updates")?);
     Ok(())
 }
 
@@ -96,9 +96,7 @@ fn an_attached_table_shows_no_rows_outside_the_filter() -> Result<()> {
         "CREATE TABLE whole (id int PRIMARY KEY) PARTITION BY LIST (id); CREATE TABLE part (id int PRIMARY KEY);
         INSERT INTO part VALUES (1), (2); CREATE PUBLICATION p FOR TABLE whole WHERE (id > 1) WITH (publish_via_partition_root)",
     )?;
-    let (attach, delete) = ("ALTER TABLE whole ATTACH PARTITION part DEFAULT", "DELETE FROM whole");
-    assert_eq!(at.ask(&format!("BEGIN; {attach}; {delete}; COMMIT"))?, "0A000");
-    [CREATE_SLOT, attach, delete].iter().try_for_each(|sql| at.run(sql))?;
+    [CREATE_SLOT, "ALTER TABLE whole ATTACH PARTITION part DEFAULT; DELETE FROM whole"].iter().try_for_each(|sql| at.run(sql))?;
     assert!(events(at, "p")?.starts_with("D|"));
     Ok(())
 }

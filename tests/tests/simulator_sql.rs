@@ -1,7 +1,7 @@
 //! SQL sessions in the simulator: the slice that runs in CI. Longer campaigns: `scripts/verify simulate-sql`.
 #![cfg(feature = "sql")]
 
-use meridian_clock::controls::Control;
+use meridian_clock::controls::{Control, Mechanism};
 use meridian_tests::sim::{Damage, Fault, Level, Overrides, Plan, Report, run, watch_panics};
 
 /// Seeds of the slice, unless `MERIDIAN_SIM_SEEDS` says otherwise: two for each scenario.
@@ -128,10 +128,10 @@ fn a_subscription_gets_every_change_once_and_in_order() {
         let report = run(Plan::with(seed, overrides.clone()), false);
         assert!(report.wrong.is_empty(), "{report}\n  replay: {}", report.plan.replay());
     }
-    // Without the rule, a write can commit at a timestamp that the stream has passed. Release builds have no switches.
-    let without = Overrides { controls: vec![Control::ExportedPast.into()], slow: Some(0.3), faults: Some(Vec::new()), ..overrides };
+    // Without the rule, the log passes a transaction that commits later. Release builds have no switches.
+    let without = Overrides { controls: vec![Mechanism::UndecidedEntries], slow: Some(0.3), faults: Some(Vec::new()), ..overrides };
     let is_noticed = |seed| run(Plan::with(seed, without.clone()), false).kinds().iter().any(|kind| kind.contains("change_streams"));
-    assert!(!cfg!(debug_assertions) || (1..=6).any(is_noticed), "no seed notices that `ExportedPast` is off");
+    assert!(!cfg!(debug_assertions) || (1..=6).any(is_noticed), "no seed notices that `UndecidedEntries` is off");
 }
 
 #[test]

@@ -3,12 +3,14 @@
 pub(crate) mod client;
 mod json;
 mod output;
+mod position;
 
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
 use futures::FutureExt;
 use meridian_client::gateway::Gateway;
+use meridian_sql::catalog::replication::log::is_lsn;
 use meridian_sql::ddl::quote;
 use meridian_sql::error::{SqlError, SqlState};
 use meridian_sql::functions::quote_literal;
@@ -18,6 +20,7 @@ use meridian_sql::session::logical_replication::pgoutput::{Frame, Lsn, Message};
 use self::client::ReplicationClient;
 use self::json::Formatter;
 use self::output::Output;
+use self::position::{Position, knows_change_log};
 
 /// A batch is delivered at this size, or when no more changes have arrived.
 const BATCH_BYTES: usize = 1 << 20;
@@ -62,6 +65,7 @@ struct Consumer {
     output: Output,
     /// All before this has been delivered.
     delivered: Lsn,
+    until: Position,
     has_started: bool,
     /// `--table` names a partitioned table.
     wants_roots: bool,
@@ -73,6 +77,11 @@ pub(crate) fn explain(error: &SqlError) -> String {
     [error.message.as_str()].into_iter().chain(more).map(|part| part.trim_end_matches('.')).collect::<Vec<_>>().join(". ")
 }
 
+/// Names as the quoted value of an option.
+fn name_list(names: &[String]) -> String {
+    names.iter().map(|name| quote(name)).collect::<Vec<_>>().join(",").replace('\'', "''")
+}
+
 /// Whether another connection may succeed.
 fn may_pass(error: &SqlError) -> bool {
     error.code == SqlState::OBJECT_IN_USE || ["08", "40", "53", "57", "58"].iter().any(|class| error.code.as_str().starts_with(class))
@@ -82,7 +91,7 @@ pub(crate) async fn run(options: ChangesOptions) -> Result<()> {
     let gateway = options.url.as_deref().map_or_else(Gateway::of_environment, str::parse).map_err(|error| anyhow!("{error}"))?;
     ensure!(options.from != Some(Lsn(0)), "--from 0/0 is no position: changes are kept only for --gc-ttl");
     let (output, delivered) = (Output::new(options.webhook.as_deref(), &options.header)?, options.from.unwrap_or_default());
-    let mut consumer = Consumer { options, output, delivered, has_started: false, wants_roots: false };
+    let mut consumer = Consumer { options, output, delivered, until: Position::NEVER, has_started: false, wants_roots: false };
     loop {
         let Err(error) = consumer.consume(&gateway).await else { return Ok(()) };
         match error.downcast_ref::<SqlError>() {
@@ -101,14 +110,16 @@ impl Consumer {
     async fn start(&mut self, gateway: &Gateway) -> Result<ReplicationClient> {
         let mut client = ReplicationClient::connect(gateway, "meridian changes").await?;
         client.query(SETTINGS).await?;
-        let ChangesOptions { slot, publication, table, from, .. } = &self.options;
+        let ChangesOptions { slot, publication, table, from, until, .. } = &self.options;
         if !self.has_started {
             self.wants_roots = check_tables(&mut client, table, publication).await?;
             check_position(&mut client, slot.as_deref(), *from).await?;
         }
+        let records_tables = publication.is_empty() && knows_change_log(&mut client).await?;
+        let recorded = if records_tables { format!(", tables '{}'", name_list(table)) } else { String::new() };
         // With --from, a new slot would begin later than asked.
         if let Some(slot) = slot.as_ref().filter(|_| !self.has_started && from.is_none()) {
-            match client.query(&format!("CREATE_REPLICATION_SLOT {} LOGICAL pgoutput NOEXPORT_SNAPSHOT", quote(slot))).await {
+            match client.query(&format!("CREATE_REPLICATION_SLOT {} LOGICAL pgoutput (snapshot 'nothing'{recorded})", quote(slot))).await {
                 Err(error) if error.code != SqlState::DUPLICATE_OBJECT => return Err(error.into()),
                 _ => {}
             }
@@ -116,20 +127,32 @@ impl Consumer {
         if slot.is_none() && self.delivered == Lsn(0) {
             self.delivered = client.query("SELECT pg_current_wal_lsn()").await?.concat().pop().flatten().unwrap_or_default().parse()?;
         }
-        let names = publication.iter().map(|name| quote(name)).collect::<Vec<_>>().join(",").replace('\'', "''");
+        if let Some(until) = until {
+            self.until = Position::new(&mut client, *until).await?;
+        }
+        let names = name_list(publication);
         let all = if self.wants_roots { "roots" } else { "true" };
-        let tables = if names.is_empty() { format!("all_tables '{all}'") } else { format!("publication_names '{names}'") };
+        let tables = if names.is_empty() { format!("all_tables '{all}'{recorded}") } else { format!("publication_names '{names}'") };
         let slot = slot.as_ref().map(|slot| format!("SLOT {} ", quote(slot))).unwrap_or_default();
         client.start_copy(&format!("START_REPLICATION {slot}LOGICAL {} (proto_version '1', {tables})", self.delivered)).await?;
         self.has_started = true;
         Ok(client)
     }
 
+    /// `--until` in the kind of a position of the stream. A slot that reads versions reaches every future LSN later.
+    fn end_like(&self, position: Lsn) -> Result<Lsn> {
+        let later = (self.options.slot.is_some() && !is_lsn(position.0)).then_some(Lsn(u64::MAX));
+        self.until
+            .like(position)
+            .or(later)
+            .ok_or_else(|| anyhow!("--until lies in the future, so it must be of the same kind as {position}"))
+    }
+
     /// One connection. Returns `Ok` at `--until`.
     async fn consume(&mut self, gateway: &Gateway) -> Result<()> {
         let (mut client, mut formatter) = (self.start(gateway).await?, Formatter::new(&self.options.table));
-        let (mut batch, mut reached, until) = (Vec::new(), self.delivered, self.options.until.unwrap_or(Lsn(u64::MAX)));
-        while reached < until {
+        let (mut batch, mut reached) = (Vec::new(), self.delivered);
+        while self.until.like(reached).is_none_or(|until| reached < until) {
             let received = match client.receive().now_or_never() {
                 Some(received) => received,
                 None => {
@@ -139,7 +162,7 @@ impl Consumer {
                 }
             };
             match Frame::decode(received?.ok_or_else(|| SqlError::new(SqlState::CONNECTION_FAILURE, "the server has ended the stream"))?)? {
-                Frame::Data(_, Message::Begin(commit, ..)) if commit >= until => reached = until,
+                Frame::Data(_, Message::Begin(commit, ..)) if commit >= self.end_like(commit)? => reached = self.end_like(commit)?,
                 Frame::Data(_, message) => {
                     reached = if let Message::Commit(_, end, _) = message { end } else { reached };
                     formatter
@@ -147,7 +170,9 @@ impl Consumer {
                         .iter()
                         .try_for_each(|line| serde_json::to_writer(&mut batch, line).map(|()| batch.push(b'\n')))?;
                 }
-                Frame::Keepalive(sent, _) => reached = reached.max(sent.min(until)),
+                Frame::Keepalive(sent, _) if is_lsn(sent.0) != is_lsn(reached.0) || sent > reached => {
+                    reached = sent.min(self.end_like(sent)?)
+                }
                 _ => {}
             }
             if batch.len() >= BATCH_BYTES {
@@ -204,9 +229,11 @@ async fn check_tables(client: &mut ReplicationClient, tables: &[String], publica
 /// The server would begin at the slot's position, and leave out what lies between.
 async fn check_position(client: &mut ReplicationClient, slot: Option<&str>, from: Option<Lsn>) -> Result<()> {
     let Some((slot, from)) = slot.zip(from) else { return Ok(()) };
-    let later = format!("slot_name = {} AND confirmed_flush_lsn > '{from}'", quote_literal(slot));
-    match client.query(&format!("SELECT confirmed_flush_lsn FROM pg_replication_slots WHERE {later}")).await?.concat().pop().flatten() {
-        Some(position) => Err(anyhow!("slot \"{slot}\" is at {position}, which is past --from: leave out one of the two flags")),
-        None => Ok(()),
-    }
+    let query = format!("SELECT confirmed_flush_lsn FROM pg_replication_slots WHERE slot_name = {}", quote_literal(slot));
+    let Some(position) = client.query(&query).await?.concat().pop().flatten().map(|text| text.parse::<Lsn>()).transpose()? else {
+        return Ok(());
+    };
+    let is_past = Position::new(client, from).await?.like(position).is_some_and(|from| position > from);
+    ensure!(!is_past, "slot \"{slot}\" is at {position}, which is past --from: leave out one of the two flags");
+    Ok(())
 }

@@ -44,6 +44,8 @@ pub enum JobKind {
     Backup,
     /// Restores a cluster or a database.
     Restore,
+    /// Orders and trims the changes that writers record.
+    ChangeLog,
 }
 
 /// Which failed runs are repeated.
@@ -59,7 +61,20 @@ pub(crate) enum Retries {
 impl JobKind {
     const ALL: &[JobKind] = {
         use JobKind::*;
-        &[RowTtl, Subscription, VectorRebuild, Archive, Analyze, Migration, DroppedData, IndexBuild, ScheduledSql, Backup, Restore]
+        &[
+            RowTtl,
+            Subscription,
+            VectorRebuild,
+            Archive,
+            Analyze,
+            Migration,
+            DroppedData,
+            IndexBuild,
+            ScheduledSql,
+            Backup,
+            Restore,
+            ChangeLog,
+        ]
     };
 
     /// Its name in `SHOW JOBS`.
@@ -76,6 +91,7 @@ impl JobKind {
             JobKind::ScheduledSql => "SCHEDULED SQL",
             JobKind::Backup => "BACKUP",
             JobKind::Restore => "RESTORE",
+            JobKind::ChangeLog => "CHANGE LOG",
         }
     }
 
@@ -86,7 +102,7 @@ impl JobKind {
             JobKind::ScheduledSql => 32,
             JobKind::RowTtl | JobKind::IndexBuild | JobKind::Migration => 4,
             JobKind::Backup | JobKind::Restore => 2,
-            JobKind::VectorRebuild | JobKind::Archive | JobKind::Analyze | JobKind::DroppedData => 1,
+            JobKind::VectorRebuild | JobKind::Archive | JobKind::Analyze | JobKind::DroppedData | JobKind::ChangeLog => 1,
         }
     }
 
@@ -112,7 +128,7 @@ impl JobKind {
     pub(crate) fn backoff(self, failures: u32) -> Duration {
         let (first_millis, seconds_max) = match self {
             JobKind::Subscription => (400, 5),
-            JobKind::Archive => (200, 1),
+            JobKind::Archive | JobKind::ChangeLog => (200, 1),
             JobKind::Backup | JobKind::Restore => (200, 5),
             JobKind::IndexBuild | JobKind::ScheduledSql | JobKind::DroppedData => (500, 30),
             // Each attempt scans a table, and a migration blocks its writers.

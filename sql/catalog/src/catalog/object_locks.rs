@@ -19,6 +19,7 @@ use rustc_hash::FxHashSet;
 use super::changes::CatalogChanges;
 use super::descriptor::{DatabaseDescriptor, Oid, RelationDescriptor, TableDescriptor};
 use super::objects::Kind;
+use super::replication::recording::newly_recorded;
 use super::routine::{Routine, stored_routines};
 use super::snapshot::CatalogSnapshot;
 use super::table_locks::{Mode, is_written_with, with_rows};
@@ -245,6 +246,9 @@ impl<'a> ChangeLocks<'a> {
                 (Kind::Type, _, Some(_)) | (_, true, _) => self.object(kind, oid, LockMode::AccessExclusive),
                 _ => {}
             }
+            if kind == Kind::Database {
+                self.recorded_tables(oid);
+            }
             let memberships = |catalog: &CatalogSnapshot| uses::unnoted(|| Some(catalog.roles.get(&oid)?.memberships.len()));
             if kind == Kind::Role && memberships(self.changes.snapshot()) > memberships(self.before) {
                 self.locks.insert(Lockable::Memberships.lock(LockMode::Exclusive));
@@ -255,6 +259,15 @@ impl<'a> ChangeLocks<'a> {
             if self.is_shared(container, within) {
                 self.locks.insert(Lockable::Name(kind, within, name.to_owned()).lock(LockMode::Exclusive));
             }
+        }
+    }
+
+    /// Waits for the writers of the tables that begin to record their changes, so that no transaction records only a part.
+    fn recorded_tables(&mut self, database: Oid) {
+        let (tables, is_open) = uses::unnoted(|| newly_recorded(self.before, self.changes.snapshot(), database));
+        tables.into_iter().for_each(|table| self.table(table, LockMode::Share));
+        if is_open {
+            self.object(Kind::Database, database, LockMode::AccessExclusive);
         }
     }
 

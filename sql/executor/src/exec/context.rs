@@ -85,6 +85,20 @@ pub trait ExecutorFunctions: Send {
         None
     }
 
+    /// What records the changes of a table. `None`: it is not published.
+    fn table_recorder(
+        &self,
+        _catalog: &Arc<CatalogSnapshot>,
+        _table: Oid,
+    ) -> Result<Option<Arc<dyn super::dml::recording::TableRecorder>>> {
+        Ok(None)
+    }
+
+    /// `pg_logical_emit_message`, called in `txn`.
+    async fn emit_message(&mut self, _args: &[Datum], _txn: &mut dyn KvTxn) -> Result<Datum> {
+        Err(SqlError::unsupported("pg_logical_emit_message() here"))
+    }
+
     /// The catalog that system tables show. `current`: the statement's.
     fn catalog_to_scan(&mut self, current: &Arc<CatalogSnapshot>) -> Arc<CatalogSnapshot> {
         current.clone()

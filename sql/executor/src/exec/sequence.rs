@@ -187,6 +187,7 @@ pub async fn call(function: &'static FunctionDef, args: &[Datum], cx: &mut ExecC
         ("pg_get_sequence_data", [Datum::Oid(oid)]) => sequence_data(*oid, cx).await,
         (name, [object, rest @ ..]) if super::sizes::is_size_function(name) => super::sizes::call(name, object, rest.first(), cx).await,
         _ if transaction_id::computes(function) => transaction_id::call(function, args, cx).await,
+        ("pg_logical_emit_message", _) => cx.cancel.run(cx.functions.emit_message(args, cx.txn)).await?,
         ("pg_trigger_depth", []) => Ok(Datum::Int4(cx.deferred.triggers.depth)),
         ("pg_export_snapshot", []) => {
             cx.txn.pin_snapshot();

@@ -25,7 +25,7 @@ const FIRST_NORMAL_XID: u32 = 3;
 const RULE: CountRule = CountRule { start: FIRST_NORMAL_XID as i64, increment: 1, min: 0, max: i64::MAX, cycle: false };
 
 /// The ID that the present attempt of `txn` has taken.
-fn assigned(sequences: &Sequences, txn: &dyn KvTxn) -> Option<u64> {
+pub fn assigned(sequences: &Sequences, txn: &dyn KvTxn) -> Option<u64> {
     sequences.transaction_id.filter(|(attempt, _)| *attempt == txn.attempt()).map(|(_, id)| id)
 }
 
@@ -100,6 +100,17 @@ pub async fn draw(kv: &dyn Kv, session: SessionId, txn: &mut dyn KvTxn) -> Resul
             return Ok(id);
         }
     }
+}
+
+/// So many new values of `xid`, for transactions that have committed without one.
+pub async fn draw_many(kv: &dyn Kv, count: usize) -> Result<Vec<u32>> {
+    let mut ids = Vec::with_capacity(count);
+    while ids.len() < count {
+        let grant = kv.count(SessionId::NONE, &sequence_key(COUNTER), &RULE, (count - ids.len()) as u64).await.map_err(kv_error)?;
+        let numbers = grant.ok_or_else(exhausted)?.numbers;
+        ids.extend((numbers.first..).take(numbers.count as usize).map(|id| id as u32).filter(|id| *id >= FIRST_NORMAL_XID));
+    }
+    Ok(ids)
 }
 
 /// [`assign`] for the running statement, given up on cancellation.

@@ -418,6 +418,8 @@ pub(super) const EXECUTOR: &[Entry] = &[
     executor("meridian_cancel_job"),
     executor("meridian_reload_schedule"),
     executor("pg_replication_slot_advance"),
+    executor("pg_logical_emit_message_text"),
+    executor("pg_logical_emit_message_bytea"),
 ];
 
 /// Evaluated by the window operator under their SQL name.

@@ -198,6 +198,8 @@ pub struct Database {
     /// How subscriptions reach their publishers.
     pub(super) connector: OnceLock<Arc<dyn super::logical_replication::Connector>>,
     pub(super) replication_gauges: super::logical_replication::ReplicationGauges,
+    /// Held for a round of the change log, so that the callers on this node share rounds.
+    pub(super) change_log_round: tokio::sync::Mutex<()>,
     pub(super) backups: OnceLock<std::sync::Weak<dyn super::Backups>>,
 }
 
@@ -240,6 +242,7 @@ impl Database {
             proxy_calls: Default::default(),
             connector: OnceLock::new(),
             replication_gauges: Default::default(),
+            change_log_round: Default::default(),
             backups: OnceLock::new(),
         })
     }

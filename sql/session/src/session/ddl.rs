@@ -224,6 +224,9 @@ impl Session {
         if self.alters_row_placement() {
             self.settle_row_placement(notices).boxed().await?;
         }
+        if let Ddl::Truncate(truncate) = ddl {
+            Box::pin(self.record_truncate(truncate)).await?;
+        }
         self.fire_truncate_triggers(ddl, TriggerTiming::After).await?;
         self.lock_altered().await?;
         if let Some(command) = &mut watched {
@@ -398,6 +401,7 @@ impl Session {
             Job::RunAs { sql, role } => return self.write_rows(&sql, Some(role), manner).await,
             Job::Rewrite { sql, table, scratch, role } => {
                 let _progress = self.show_progress(crate::exec::monitor::LongCommand::Rewrite, table);
+                self.env.functions.recorders.scratch_table = Some(scratch);
                 let catalog = self.catalog().await?;
                 let before = self.env.settings.clone();
                 if let Some(owner) = role.and_then(|role| catalog.role(role)) {
@@ -553,12 +557,21 @@ impl Session {
                 self.transaction().ddl = DdlLocking { tables: Some(LockMode::Share), queueing: Queueing::Online, ..DdlLocking::default() };
                 self.change_catalog(Change::Codebook(*table, change.clone())).await.map(|_| None)
             }
+            Step::Online(change) => {
+                self.transaction().ddl = DdlLocking { queueing: Queueing::Online, ..DdlLocking::default() };
+                self.change_catalog(change.clone()).await.map(|_| None)
+            }
             &Step::Pin(object) => {
                 let session = self.env.view.clone();
                 let change = Change::Pin(Arc::new(move |catalog| pin::pinned_descriptor(catalog, object, &session)));
                 self.change_catalog(change).await.map(|_| None)
             }
         }
+    }
+
+    /// Changes the catalog in a transaction of its own.
+    pub(super) async fn change_catalog_online(&mut self, change: Change<'static>) -> Result<()> {
+        self.in_own_transaction(&Step::Online(change)).await.map(|_| ())
     }
 
     /// Pins the definitions of an object, in a transaction of its own.
@@ -596,7 +609,14 @@ impl Session {
         loop {
             // Event triggers run at the session's isolation level.
             if self.txn.is_none()
-                && matches!(step, Step::Publish { watched: None, .. } | Step::Remove { .. } | Step::MarkPadded { .. } | Step::Codebook(..))
+                && matches!(
+                    step,
+                    Step::Publish { watched: None, .. }
+                        | Step::Remove { .. }
+                        | Step::MarkPadded { .. }
+                        | Step::Codebook(..)
+                        | Step::Online(_)
+                )
             {
                 let options = BeginOptions { level: Some("read committed"), read_only: Some(false), ..BeginOptions::default() };
                 self.txn = Some(self.new_transaction(false, &options));
@@ -704,6 +724,8 @@ enum Step {
     Codebook(Oid, CodebookChange),
     /// Pin the definitions of an object.
     Pin(pin::Object),
+    /// Change the catalog, while writers go on as far as possible.
+    Online(Change<'static>),
 }
 
 /// A rewrite's error, told of the table the user knows instead of the copy.

@@ -14,7 +14,7 @@ use super::cumulative::SessionStatistics;
 use super::database::Database;
 use super::forward::ProxyCall;
 use super::lending::Lent;
-use super::logical_replication::{Consumer, SlotMoves, read_changes};
+use super::logical_replication::{Consumer, Recorders, SlotMoves, current_position, emit_message, read_changes};
 use super::notifications::Notifications;
 use super::peers::{Signal, Signalled};
 use super::settings::Settings;
@@ -23,6 +23,7 @@ use crate::catalog::descriptor::Oid;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::ExecutorFunctions;
+use crate::exec::dml::recording::TableRecorder;
 use crate::exec::monitor::SessionMonitor;
 use crate::functions::{FunctionDef, SessionView, UuidV7Sequence};
 use crate::types::{DataType, Datum};
@@ -65,6 +66,7 @@ pub struct SessionFunctions {
     pub(super) changes_schedules: bool,
     /// The replication slots whose changes the transaction has consumed.
     pub(super) slot_moves: SlotMoves,
+    pub(super) recorders: Recorders,
     uuids: UuidV7Sequence,
     uuid_rng: meridian_clock::Rng,
 }
@@ -94,6 +96,7 @@ impl SessionFunctions {
             proxy: None,
             changes_schedules: false,
             slot_moves: SlotMoves::default(),
+            recorders: Recorders::default(),
             uuids: UuidV7Sequence::default(),
             uuid_rng: db.new_generator("uuids"),
         }
@@ -117,6 +120,8 @@ impl SessionFunctions {
             statistics: _, uuids: _, uuid_rng: _,
             // The checkpoint has a mark of its own for these.
             slot_moves: _,
+            // A cache, by the version of the catalog.
+            recorders: _,
             // A needless reload does no harm.
             changes_schedules: _,
             // No statement changes these.
@@ -253,6 +258,17 @@ impl ExecutorFunctions for SessionFunctions {
         self.newer_catalog.as_ref()
     }
 
+    fn table_recorder(&self, catalog: &Arc<CatalogSnapshot>, table: Oid) -> Result<Option<Arc<dyn TableRecorder>>> {
+        Ok(self.recorders.of_table(catalog, self.newer_catalog.as_ref(), table)?.map(|recorder| recorder as _))
+    }
+
+    async fn emit_message(&mut self, args: &[Datum], txn: &mut dyn meridian_txn::api::KvTxn) -> Result<Datum> {
+        if let Some(call) = &self.proxy {
+            call.check_function("pg_logical_emit_message")?;
+        }
+        emit_message(&self.db, self.database, args, txn).await.map(crate::system_catalog::lsn)
+    }
+
     fn key_changes(&mut self) -> Option<&mut crate::exec::dml::key_changes::KeyChanges> {
         self.lent.as_mut().map(|lent| &mut lent.key_changes)
     }
@@ -323,7 +339,7 @@ impl ExecutorFunctions for SessionFunctions {
             ("pg_notification_queue_usage", []) => Ok(Datum::Float8(self.notifications.queue_usage())),
             ("pg_postmaster_start_time", []) => Ok(Datum::TimestampTz(self.db.started)),
             ("pg_current_wal_lsn" | "pg_current_wal_flush_lsn" | "pg_current_wal_insert_lsn", []) => {
-                Ok(crate::system_catalog::lsn(self.db.kv.now().as_raw()))
+                Box::pin(current_position(&self.db)).await.map(crate::system_catalog::lsn)
             }
             (name, args) if name.contains("_replication_slot") => {
                 let caller = (self.role, self.database, self.pid);

@@ -236,7 +236,8 @@ impl Session {
             // Another run has a new snapshot, which would show what the transaction has done since Bind.
             let is_repeatable = snapshot.is_none_or(|snapshot| snapshot.statements == txn.statements);
             let (is_first, is_read_committed) = (txn.is_unused(), txn.isolation == Isolation::ReadCommitted);
-            if commit == Commit::WithStatement && planned.prepared.read_only && !txn.explicit && !planned.prepared.asked.calls_routines() {
+            let may_write = || planned.prepared.asked.calls_routines() || planned.prepared.asked.calls("pg_logical_emit_message");
+            if commit == Commit::WithStatement && planned.prepared.read_only && !txn.explicit && !may_write() {
                 txn.kv.only_reads();
             }
             let point = match is_repeatable && self.env.routines.frozen.is_none() {

@@ -476,6 +476,9 @@ impl Session {
         if self.txn.is_some() && self.has_temporary() {
             Box::pin(self.apply_on_commit()).await?;
         }
+        if self.txn.as_ref().is_some_and(|txn| txn.kv.has_recorded_changes()) {
+            Box::pin(self.prepare_recorded_commit()).await?;
+        }
         if self.txn.is_some() {
             self.rely_on_relations().await?;
             self.check_published_rewrites()?;

@@ -57,6 +57,14 @@ impl Session {
     /// The relations with TRUNCATE triggers that a statement empties, in the order in which those fire.
     pub(super) async fn truncate_triggers(&mut self, ddl: &Ddl) -> Result<Vec<Oid>> {
         let Ddl::Truncate(truncate) = ddl else { return Ok(Vec::new()) };
+        let (mut found, catalog) = (self.truncated_relations(truncate).await?, self.catalog().await?);
+        let fires = |relation: &Arc<RelationDescriptor>| relation.triggers.list.iter().any(|t| t.events.contains(&TriggerEvent::Truncate));
+        found.retain(|id| catalog.relations.get(id).is_some_and(fires));
+        Ok(found)
+    }
+
+    /// The tables and partitions that a TRUNCATE empties.
+    pub(super) async fn truncated_relations(&mut self, truncate: &crate::front::statement::Truncate) -> Result<Vec<Oid>> {
         let (catalog, mut found) = (self.catalog().await?, Vec::new());
         for (name, only) in truncate.tables.iter().zip(&truncate.only) {
             // The statement itself reports a table that is missing.
@@ -71,8 +79,6 @@ impl Session {
             }
             at += 1;
         }
-        let fires = |relation: &Arc<RelationDescriptor>| relation.triggers.list.iter().any(|t| t.events.contains(&TriggerEvent::Truncate));
-        found.retain(|id| catalog.relations.get(id).is_some_and(fires));
         Ok(found)
     }
 

@@ -167,7 +167,7 @@ fn slot_row(cx: &Cx<'_>, status: &SlotStatus) -> Row {
     let SlotStatus { name, slot, pid, is_lost, .. } = status;
     let database = cx.view.catalog.databases.get(&slot.database).map(|database| &database.name);
     let mut row = row![name, "pgoutput", "logical", slot.database, database, false, pid.is_some(), *pid, (), ()];
-    row.extend(row![(!is_lost).then(|| lsn(slot.confirmed)), lsn(slot.confirmed), if *is_lost { "lost" } else { "reserved" }, (), false]);
+    row.extend(row![(!is_lost).then(|| lsn(status.restart)), lsn(slot.confirmed), if *is_lost { "lost" } else { "reserved" }, (), false]);
     row
 }
 

@@ -3,8 +3,10 @@
 //! A database's descriptor has them as a hidden setting, since a new field would break programs that construct it. No statement can reach a
 //! setting of a database whose [`StoredSetting::database`] is set.
 
+pub mod log;
 pub mod markers;
 mod published;
+pub mod recording;
 pub mod state;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +16,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use meridian_storage::Version;
 use serde::{Deserialize, Serialize};
 
-pub use self::published::{PublishedTable, is_publishable, published_tables};
+pub use self::published::{PublishedTable, is_publishable, published_table, published_tables};
 use super::descriptor::{DatabaseDescriptor, Oid};
 use super::snapshot::CatalogSnapshot;
 use super::store::{decode, encode};
@@ -39,6 +41,9 @@ pub struct Definitions {
     pub publications: Vec<Publication>,
     /// `CREATE SUBSCRIPTION`
     pub subscriptions: Vec<Subscription>,
+    /// Set once writers record the changes of published tables. It is stored behind the row filters.
+    #[serde(skip)]
+    pub recording: Option<recording::SlotTables>,
 }
 
 /// A publication. The OIDs of dropped tables, columns and schemas stay in it, and mean nothing.
@@ -128,7 +133,8 @@ impl Definitions {
         let bytes = BASE64.decode(&setting.value).map_err(|_| damaged())?;
         let (mut all, rest) = postcard::take_from_bytes::<Self>(&bytes).map_err(|_| damaged())?;
         if !rest.is_empty() {
-            let filters: Vec<BTreeMap<Oid, String>> = decode("row filters", rest)?;
+            let (filters, rest) = postcard::take_from_bytes::<Vec<BTreeMap<Oid, String>>>(rest).map_err(|_| damaged())?;
+            all.recording = (!rest.is_empty()).then(|| decode("recorded tables", rest)).transpose()?;
             all.publications.iter_mut().zip(filters).for_each(|(publication, filters)| publication.row_filters = filters);
         }
         Ok(all)
@@ -145,8 +151,11 @@ impl Definitions {
         if *self != Self::default() {
             let mut bytes = encode(self)?.to_vec();
             let filters: Vec<_> = self.publications.iter().map(|publication| &publication.row_filters).collect();
-            if filters.iter().any(|filters| !filters.is_empty()) {
+            if self.recording.is_some() || filters.iter().any(|filters| !filters.is_empty()) {
                 bytes.extend(encode(&filters)?);
+            }
+            if let Some(slots) = &self.recording {
+                bytes.extend(encode(slots)?);
             }
             let value = BASE64.encode(bytes);
             database.settings.push(StoredSetting { database: Some(database.id), name: SETTING.into(), value });

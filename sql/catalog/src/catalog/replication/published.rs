@@ -71,14 +71,25 @@ pub fn published_tables(catalog: &CatalogSnapshot, database: Oid, publications: 
             None => vec![(holder.id, None)],
         };
         for (id, partition) in leaves {
-            let Some(leaf) = catalog.relations.get(&id).filter(|leaf| is_publishable(catalog, leaf)) else { continue };
-            let upwards = std::iter::successors(Some(leaf), |below| catalog.relations.get(&below.partition.as_ref()?.parent));
-            if let Some((shown_as, column_list, operations, row_filter)) = combine(&upwards.collect::<Vec<_>>(), publications)? {
-                found.insert(id, PublishedTable { id, holder: holder.clone(), partition, shown_as, column_list, operations, row_filter });
-            }
+            found.extend(published_table(catalog, holder, (id, partition), publications)?.map(|table| (id, table)));
         }
     }
     Ok(found.into_values().collect())
+}
+
+/// How `publications` have one table or partition, whose rows are in `holder`.
+pub fn published_table(
+    catalog: &CatalogSnapshot,
+    holder: &Arc<RelationDescriptor>,
+    (id, partition): (Oid, Option<i32>),
+    publications: &[&Publication],
+) -> Result<Option<PublishedTable>> {
+    let Some(leaf) = catalog.relations.get(&id).filter(|leaf| is_publishable(catalog, leaf)) else { return Ok(None) };
+    let upwards = std::iter::successors(Some(leaf), |below| catalog.relations.get(&below.partition.as_ref()?.parent));
+    let Some((shown_as, column_list, operations, row_filter)) = combine(&upwards.collect::<Vec<_>>(), publications)? else {
+        return Ok(None);
+    };
+    Ok(Some(PublishedTable { id, holder: holder.clone(), partition, shown_as, column_list, operations, row_filter }))
 }
 
 /// How the first of `upwards` is published. The publications that show it as the highest relation decide.
@@ -114,7 +125,7 @@ fn combine(
 
 /// The condition under which any of `publications` has a row of `table`.
 ///
-/// A stream sends some updates as a delete and an insert. So it needs one condition for all operations.
+/// A stream of versions sends some updates as a delete and an insert. So it needs one condition for all operations.
 fn combine_filters(table: &RelationDescriptor, publications: &[&Publication]) -> Result<Option<String>> {
     let of_operation = |has: fn(Operations) -> bool| -> Option<BTreeSet<&String>> {
         let publishing = publications.iter().filter(|publication| has(publication.operations));

@@ -16,6 +16,7 @@ use meridian_txn::api::{Columns, Expect, Get, Got, KvTxn, LockStrength, LockWait
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::log::LogStart;
 use crate::catalog::descriptor::Oid;
 use crate::catalog::follow::each_row;
 use crate::catalog::store::{self, catalog_key, decode, encode};
@@ -33,8 +34,16 @@ pub trait StateRow: Serialize + DeserializeOwned {
 pub struct Slot {
     /// Its database.
     pub database: Oid,
-    /// The consumer has all transactions that committed below this timestamp.
+    /// The consumer has all transactions that committed below this position: an LSN of the log, or a timestamp while it reads versions.
     pub confirmed: u64,
+    /// Where it goes from versions to the log, or has begun there.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "trailing")]
+    pub start: Option<LogStart>,
+}
+
+/// A last field that the rows of 1b53b990 lack.
+fn trailing<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<LogStart>, D::Error> {
+    Ok(Option::deserialize(deserializer).unwrap_or_default())
 }
 
 /// How far a subscription has applied changes. The transaction that applies them writes it.
@@ -134,6 +143,8 @@ pub struct SlotStatus {
     pub pid: Option<i32>,
     /// This node can no longer read at its position.
     pub is_lost: bool,
+    /// `restart_lsn`
+    pub restart: u64,
 }
 
 /// A subscription as views show it.

@@ -38,7 +38,10 @@ impl DdlRun<'_> {
         let mut all = self.replication()?;
         match statement {
             ReplicationStatement::Publication { name, is_new, changes } => {
-                self.change_publication(&mut all, name, *is_new, changes).await?
+                self.change_publication(&mut all, name, *is_new, changes).await?;
+                if self.catalog().forms.allows(replication::recording::SINCE) {
+                    all.recording.get_or_insert_default();
+                }
             }
             ReplicationStatement::DropPublications(names, if_exists) => self.drop_publications(&mut all, names, *if_exists)?,
             ReplicationStatement::Subscription(name, change) => self.change_subscription(&mut all, name, change).await?,

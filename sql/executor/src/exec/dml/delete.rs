@@ -74,7 +74,7 @@ impl Operator for DeleteOperator {
         }
         let Node::Delete(delete) = &plan.node else { return Err(mismatch()) };
         let (writer, unused) = &*delete.derived.get(|| Ok((TableWriter::new(&delete.table)?, Unused::of_delete(delete))))?;
-        cx.state.written.large.unused = unused.clone().filter(|_| cx.state.writes_once && !writer.keeps_images(cx));
+        cx.state.written.large.unused = unused.clone().filter(|_| cx.state.writes_once && !writer.needs_deleted_values(cx));
         let batch = self.source.next(&delete.source, cx).await;
         cx.state.written.large.unused = None;
         let Some(mut batch) = batch? else { return Ok(None) };

@@ -250,6 +250,7 @@ pub(in crate::exec) async fn insert_row(
 fn write_blind(writer: &TableWriter, entry: &Entry, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
     if entry.layout == 0 {
         writer.mark_insert(&entry.key, cx)?;
+        writer.record(None, Some(row), cx)?;
     }
     if entry.unique && !table_of(&writer.relation)?.foreign_keys.is_empty() {
         fk::note_unchecked_key(&entry.key, cx);
@@ -395,7 +396,7 @@ impl State {
             let before = writer.entries(&old, &insert.checks, cx)?;
             let after = writer.entries(&new, &insert.checks, cx)?;
             writer.learn(writer.keys_to_learn(&before, &after), &mut locked.known, cx).await?;
-            writer.change(&before, &new, after, &mut locked.known, cx)?;
+            writer.update((&old, &before), (&new, after), &mut locked.known, cx)?;
             touched.insert(key);
             touched.insert(writer.primary_key(&new)?);
             fk::note_update(&insert.table, &old, &new, cx)?;

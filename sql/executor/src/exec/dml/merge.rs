@@ -188,11 +188,11 @@ impl Change {
                 fk::note_insert(&merge.table, &row, cx).map(|()| row)
             }
             Change::Update { old, before, new, after } => {
-                writer.change(&before, &new, after, known, cx)?;
+                writer.update((&old, &before), (&new, after), known, cx)?;
                 fk::note_update(&merge.table, &old, &new, cx).map(|()| new)
             }
             Change::Delete { old, entries } => {
-                writer.keep_images(&[&old], cx)?;
+                writer.record_deletes(&[&old], cx)?;
                 entries.iter().try_for_each(|entry| writer.remove_entry(entry, known, cx))?;
                 count_written(merge.table.id, TableAccess::Delete, 1, cx);
                 fk::note_delete(&merge.table, &old, cx).map(|()| old)

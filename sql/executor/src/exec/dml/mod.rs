@@ -22,6 +22,7 @@ pub mod key_changes;
 mod key_locks;
 pub mod loader;
 pub mod merge;
+pub mod recording;
 pub mod reentry;
 mod row_by_row;
 pub(crate) mod row_writer;

@@ -220,22 +220,13 @@ impl RowWriter {
                 }
             }
         }
-        if by == UpdatedBy::Merge && self.changes_partition(old, new) {
+        if by == UpdatedBy::Merge && self.table.as_ref().is_some_and(|writer| writer.changes_partition(old, new)) {
             self.triggers.capture(Delete, Some(old), None, cx)?;
             self.triggers.capture(Insert, None, Some(new), cx)?;
         } else {
             self.triggers.capture(Update, Some(old), Some(new), cx)?;
         }
         check_views(&self.relation, checks, new, cx).await.map(|()| true)
-    }
-
-    /// Whether two written versions of a row lie in different partitions.
-    fn changes_partition(&self, old: &[Datum], new: &[Datum]) -> bool {
-        let (Some(partitioned), Some(Datum::Int4(from)), Some(Datum::Int4(to))) = (&self.relation.partitioned, old.first(), new.first())
-        else {
-            return false;
-        };
-        from != to && partitioned.leaf(*from).map(|part| part.relation) != partitioned.leaf(*to).map(|part| part.relation)
     }
 
     /// A row that changes its partition fires the DELETE triggers of one, and the INSERT triggers of the other.
@@ -272,7 +263,9 @@ impl RowWriter {
         check_with_calls(&self.relation, checks, new, cx).await?;
         let old = &mut Cow::Borrowed(old);
         // A row that moves takes its values along.
-        if cx.state.written.large.has_placeholders && writer.primary_key(old)? != writer.primary_key(new)? {
+        if cx.state.written.large.has_placeholders
+            && (writer.records_old_values(cx) || writer.primary_key(old)? != writer.primary_key(new)?)
+        {
             Box::pin(self.load_values(old, new, cx)).await?;
         }
         let (before, after) = (writer.entries_with_calls(old, checks, cx).await?, writer.entries_with_calls(new, checks, cx).await?);
@@ -281,7 +274,7 @@ impl RowWriter {
         let mut known = UniqueKeys::default();
         writer.learn(writer.keys_to_learn(&before, &after), &mut known, cx).await?;
         writer.prepare(cx).await?;
-        writer.change(&before, new, after, &mut known, cx)?;
+        writer.update((old, &before), (new, after), &mut known, cx)?;
         cx.state.written.record(writer, old)?;
         cx.state.written.record(writer, new)?;
         fk::note_update(&self.relation, old, new, cx)
@@ -307,7 +300,7 @@ impl RowWriter {
     async fn remove(&self, old: &[Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
         let Some(writer) = &self.table else { return Ok(()) };
         let (entries, old) = (writer.entries_with_calls(old, checks, cx).await?, &mut Cow::Borrowed(old));
-        if writer.keeps_images(cx) {
+        if writer.needs_deleted_values(cx) {
             Box::pin(self.load_values(old, &mut [], cx)).await?;
         }
         must_be_unchanged(writer, old, "deleted", cx).await?;
@@ -315,7 +308,7 @@ impl RowWriter {
         let mut known = UniqueKeys::default();
         writer.learn(writer.keys_to_learn(&entries, &[]), &mut known, cx).await?;
         cx.spill_writes().await?;
-        writer.keep_images(&[old], cx)?;
+        writer.record_deletes(&[old], cx)?;
         entries.iter().try_for_each(|entry| writer.remove_entry(entry, &mut known, cx))?;
         count_written(self.relation.id, TableAccess::Delete, 1, cx);
         cx.state.written.record(writer, old)?;

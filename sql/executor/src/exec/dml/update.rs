@@ -47,7 +47,7 @@ pub(in crate::exec) struct Writing {
     touched: Vec<bool>,
     /// Whether rows may get another primary key.
     moves: bool,
-    pub unused: Option<Arc<Unused>>,
+    unused: Option<Arc<Unused>>,
 }
 
 impl Writing {
@@ -63,6 +63,11 @@ impl Writing {
         let moves = table_of(&update.table)?.primary.keys.iter().any(|key| changes(key.column));
         let unused = Unused::of_update(update, &ordinals, &touched);
         Ok(Writing { writer, ordinals, touched, moves, unused })
+    }
+
+    /// The large values that the statement need not load.
+    pub fn unused(&self, cx: &ExecContext<'_>) -> Option<Arc<Unused>> {
+        self.unused.clone().filter(|_| !self.writer.records_old_values(cx))
     }
 
     /// Completes and checks the new version of a row. Returns the index entries that may change, before and after.
@@ -100,7 +105,7 @@ impl Writing {
         if !moved.is_empty() {
             Box::pin(self.writer.learn(moved, &mut known, cx)).await?;
         }
-        self.writer.change(&before, new, after, &mut known, cx)?;
+        self.writer.update((old, &before), (new, after), &mut known, cx)?;
         fk::note_update(&update.table, old, new, cx)?;
         cx.state.affected += 1;
         Ok(written)
@@ -165,7 +170,7 @@ impl UpdateOperator {
     /// The next source rows to update, and the values of their assignments.
     async fn next_rows(&mut self, update: &Update, writing: &Writing, cx: &mut ExecContext<'_>) -> Result<Option<(RowBatch, RowBatch)>> {
         let (writer, is_rest) = (&writing.writer, self.rest.is_some());
-        cx.state.written.large.unused = writing.unused.clone().filter(|_| cx.state.writes_once);
+        cx.state.written.large.unused = writing.unused(cx).filter(|_| cx.state.writes_once);
         let batch = if is_rest { Ok(self.rest.take()) } else { self.next_source(update, cx).await };
         cx.state.written.large.unused = None;
         let Some(mut batch) = batch? else { return Ok(None) };
@@ -226,7 +231,7 @@ impl Operator for UpdateOperator {
         let mut returned = RowBatch::new(batch.width);
         let checks_views = has_view_checks(&update.checks);
         for (source, (before, new, after)) in batch.rows().zip(changes) {
-            writer.change(&before, &new, after, &mut known, cx)?;
+            writer.update((&source[..width], &before), (&new, after), &mut known, cx)?;
             fk::note_update(&update.table, &source[..width], &new, cx)?;
             cx.state.written.record(writer, &source[..width])?;
             cx.state.written.record(writer, &new)?;

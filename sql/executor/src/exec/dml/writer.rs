@@ -210,6 +210,7 @@ impl TableWriter {
 
     /// Appends the entries of a new row to the packs of their indexes. One more pack, if there is one, takes the chunks of large values.
     pub fn pack(&self, row: &[Datum], checks: &RowChecks, packs: &mut [PackWriter], cx: &mut ExecContext<'_>) -> Result<()> {
+        self.record(None, Some(row), cx)?;
         let (packs, chunks) = packs.split_at_mut(self.layouts.len().min(packs.len()));
         for (layout, pack) in self.layouts.iter().zip(packs) {
             if let Some((_, predicate)) = checks.predicates.iter().find(|(id, _)| *id == layout.id)
@@ -340,6 +341,7 @@ impl TableWriter {
             }
         }
         count_written(self.relation.id, TableAccess::Insert, 1, cx);
+        self.record(None, Some(row), cx)?;
         for entry in entries {
             if entry.layout == 0 {
                 self.mark_insert(&entry.key, cx)?;
@@ -375,6 +377,18 @@ impl TableWriter {
     /// F2: whether the key of a row's entry holds the entry of another row. That can be so only until the index has been built: the value names the row.
     fn is_of_another_row(&self, entry: &Entry, known: &UniqueKeys) -> bool {
         self.is_building(entry) && matches!(known.get(&entry.key), Some(Some(value)) if *value != entry.value)
+    }
+
+    /// [`TableWriter::change`] of a row, which is also recorded for change streams.
+    pub(in crate::exec) fn update(
+        &self,
+        (old, before): (&[Datum], &[Entry]),
+        (new, after): (&[Datum], Vec<Entry>),
+        known: &mut UniqueKeys,
+        cx: &mut ExecContext<'_>,
+    ) -> Result<()> {
+        self.record(Some(old), Some(new), cx)?;
+        self.change(before, new, after, known, cx)
     }
 
     /// Writes the difference between two versions of a row. [`TableWriter::keys_to_learn`] are in `known`.
@@ -427,7 +441,7 @@ impl TableWriter {
     pub async fn delete_rows(&self, rows: &[&[Datum]], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
         count_written(self.relation.id, TableAccess::Delete, rows.len(), cx);
         cx.spill_writes().await?;
-        self.keep_images(rows, cx)?;
+        self.record_deletes(rows, cx)?;
         if self.building.is_empty() && !computes_with_calls(checks) {
             return self.remove_rows(rows.iter().copied(), checks, cx);
         }

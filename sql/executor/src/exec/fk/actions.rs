@@ -404,7 +404,7 @@ impl Children<'_> {
         let Some(table) = writer.table.clone().filter(|_| cx.state.written.large.has_placeholders) else { return Ok(None) };
         let (event, assigned) = (if deletes { TriggerEvent::Delete } else { TriggerEvent::Update }, &key.descriptor()?.columns);
         let needs_all =
-            if deletes { table.keeps_images(cx) } else { child.primary.keys.iter().any(|part| assigned.contains(&part.column)) };
+            if deletes { table.needs_deleted_values(cx) } else { child.primary.keys.iter().any(|part| assigned.contains(&part.column)) };
         let used = Unused::used_by_writer(child, checks);
         let is_needed =
             |column: &ColumnDescriptor| needs_all || used.contains(&column.id) || !writer.triggers.ignore(&column.name, None, event, cx);

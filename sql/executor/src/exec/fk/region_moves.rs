@@ -110,6 +110,9 @@ async fn move_rows(key: &ForeignKey, writer: &TableWriter, rows: Vec<Vec<Datum>>
     writer.learn(new_keys, &mut known, cx).await?;
     remember(child, rows.iter().map(|row| (values_of(table, columns, row), to)).collect(), cx);
     for (old, (before, new, after)) in rows.iter().zip(changes) {
+        if !table.columns[at].hidden {
+            writer.record(Some(old), Some(&new), cx)?;
+        }
         writer.change(&before, &new, after, &mut known, cx)?;
         note_update(child, old, &new, cx)?;
     }

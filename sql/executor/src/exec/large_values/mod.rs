@@ -56,8 +56,8 @@ pub(crate) struct LargeValues {
     pub(in crate::exec) defers: bool,
 }
 
-/// Whether a value of a column of this type is a [`PLACEHOLDER`].
-pub(super) fn is_placeholder(datum: &Datum, ty: DataType) -> bool {
+/// Whether a value of a column of this type stands for a large one that was not loaded.
+pub fn is_placeholder(datum: &Datum, ty: DataType) -> bool {
     matches!(datum, Datum::Bool(_)) && ty.stored() != DataType::BOOL
 }
 

@@ -10,7 +10,7 @@ use meridian_storage::row::references;
 use meridian_txn::api::{Columns, Get, Got, LockStrength, LockWait, Locking};
 
 use super::{LargeValues, Unused, is_placeholder};
-use crate::catalog::descriptor::ColumnDescriptor;
+use crate::catalog::descriptor::{ColumnDescriptor, TableDescriptor};
 use crate::error::Result;
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::dml::TableWriter;
@@ -24,6 +24,13 @@ impl LargeValues {
     /// Whether a stored row has other large values than it had when the statement locked it. Placeholders do not show that.
     pub(in crate::exec) fn have_changed(&self, key: &Key, row: &[u8]) -> Result<bool> {
         self.locked.get(key).map_or(Ok(false), |then| Ok(*then != references(row)?))
+    }
+
+    /// The positions of the large values of the locked row at `key` that its `new` version keeps.
+    pub(in crate::exec) fn unchanged(&self, table: &TableDescriptor, key: &Key, (old, new): (&[Datum], &[Datum])) -> Vec<usize> {
+        let large =
+            self.locked.get(key).into_iter().flatten().filter_map(|(id, _)| table.columns.iter().position(|column| column.id == *id));
+        large.filter(|at| crate::value::identical_rows(&old[*at..=*at], &new[*at..=*at])).collect()
     }
 }
 

@@ -205,8 +205,8 @@ impl PointPlan {
             insert::begin(insert, writer, cx).await?;
         }
         cx.state.written.large.unused = match &self.action {
-            Action::Update(writing) => writing.unused.clone(),
-            Action::Delete(writer, unused) => unused.clone().filter(|_| !writer.keeps_images(cx)),
+            Action::Update(writing) => writing.unused(cx),
+            Action::Delete(writer, unused) => unused.clone().filter(|_| !writer.needs_deleted_values(cx)),
             _ => None,
         };
         let source = self.source_row(plan, cx).await;

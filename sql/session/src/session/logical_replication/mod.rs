@@ -6,7 +6,7 @@
 //!   inbound    subscriptions: their statements, and the workers that copy tables and apply changes
 //!   metrics    how far both lag
 //! ```
-//! An LSN of this cluster is a commit timestamp. A position `p` means that all transactions below `p` have been consumed.
+//! A position is an LSN of the change log, or a commit timestamp. A position `p` means that all transactions below `p` have been consumed.
 
 mod inbound;
 mod metrics;
@@ -26,7 +26,10 @@ pub(super) use self::inbound::{run_subscription, subscription_fields, subscripti
 pub(super) use self::metrics::ReplicationGauges;
 pub use self::metrics::ReplicationMetrics;
 pub use self::outbound::ChangeStream;
-pub(super) use self::outbound::{Consumer, ReplicationConnection, SlotMoves, call_function, read_changes, remove_slots_of, slot_statuses};
+pub(super) use self::outbound::{
+    Consumer, Recorders, ReplicationConnection, SlotMoves, call_function, change_log_jobs, current_position, emit_message, read_changes,
+    remove_slots_of, run_change_log, slot_statuses,
+};
 use super::Database;
 use crate::error::Result;
 
@@ -40,7 +43,7 @@ pub const REPLICATION_PARAMETER: &str = "replication";
 pub fn start(database: &Arc<Database>, connector: Arc<dyn Connector>, tasks: &TaskGroup) {
     if database.connector.set(connector).is_ok() {
         tasks.spawn(Box::pin(maintain(database.clone())));
-        super::upkeep::serve_jobs(database, tasks, &[JobKind::Subscription]);
+        super::upkeep::serve_jobs(database, tasks, &[JobKind::Subscription, JobKind::ChangeLog]);
     }
 }
 

@@ -84,6 +84,8 @@ pub enum Message {
     Truncate(Vec<u32>, bool, bool),
     /// The name of the origin that the transaction was replicated from.
     Origin(String),
+    /// Of `pg_logical_emit_message`: whether it is transactional, its LSN, its prefix and its content.
+    Logical(bool, Lsn, String, Bytes),
 }
 
 /// The contents of a CopyData message.
@@ -177,6 +179,13 @@ impl Message {
                 out.put_u8(u8::from(*cascades) | u8::from(*restarts) << 1);
                 relations.iter().for_each(|relation| out.put_u32(*relation));
             }
+            Message::Logical(is_transactional, lsn, prefix, content) => {
+                out.extend([b'M', u8::from(*is_transactional)]);
+                out.put_u64(lsn.0);
+                put_string(out, prefix);
+                out.put_u32(content.len() as u32);
+                out.extend_from_slice(content);
+            }
             Message::Origin(name) => {
                 out.extend(b"O\0\0\0\0\0\0\0\0");
                 put_string(out, name);
@@ -201,6 +210,7 @@ impl Message {
                 let (count, flags) = (take_u32(input)?, input.try_get_u8().ok()?);
                 Message::Truncate((0..count).map(|_| take_u32(input)).collect::<Option<_>>()?, flags & 1 != 0, flags & 2 != 0)
             }
+            b'M' => Message::Logical(input.try_get_u8().ok()? != 0, take_lsn(input)?, take_string(input)?, take_bytes(input)?),
             b'O' => Message::Origin(take_lsn(input).and_then(|_| take_string(input))?),
             _ => return None,
         })
@@ -248,6 +258,10 @@ fn take_u32(input: &mut Bytes) -> Option<u32> {
     input.try_get_u32().ok()
 }
 
+fn take_bytes(input: &mut Bytes) -> Option<Bytes> {
+    take_u32(input).filter(|length| *length as usize <= input.len()).map(|length| input.split_to(length as usize))
+}
+
 fn take_lsn(input: &mut Bytes) -> Option<Lsn> {
     input.try_get_u64().ok().map(Lsn)
 }
@@ -282,7 +296,7 @@ fn take_values(input: &mut Bytes) -> Option<Vec<Value>> {
     let value = |_| match input.try_get_u8().ok()? {
         b'n' => Some(Value::Null),
         b'u' => Some(Value::Unchanged),
-        b't' => take_u32(input).filter(|length| *length as usize <= input.len()).map(|length| Value::Text(input.split_to(length as usize))),
+        b't' => take_bytes(input).map(Value::Text),
         _ => None,
     };
     (0..count).map(value).collect()
@@ -307,6 +321,7 @@ mod tests {
             Message::Delete(1, OldRow { is_whole: false, values }),
             Message::Truncate(vec![1, 2], false, true),
             Message::Origin("o".into()),
+            Message::Logical(true, Lsn(7), "p".into(), "c".into()),
         ];
         let others = [Frame::Keepalive(Lsn(3), true), Frame::Feedback(Lsn(4), false)];
         for frame in messages.map(|message| Frame::Data(Lsn(5), message)).into_iter().chain(others) {

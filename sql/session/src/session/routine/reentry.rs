@@ -14,6 +14,7 @@ use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError};
 use crate::exec::ExecutorFunctions;
 use crate::exec::dml::key_changes::KeyChanges;
+use crate::exec::dml::recording::TableRecorder;
 use crate::exec::fk::DeferredChecks;
 use crate::exec::routine::{Borrowed, Returned, RoutineCall};
 use crate::exec::sequence::Sequences;
@@ -125,6 +126,14 @@ impl ExecutorFunctions for Caller<'_> {
 
     fn newer_catalog(&self) -> Option<&Arc<CatalogSnapshot>> {
         self.session.env.functions.newer_catalog()
+    }
+
+    fn table_recorder(&self, catalog: &Arc<CatalogSnapshot>, table: Oid) -> Result<Option<Arc<dyn TableRecorder>>> {
+        self.session.env.functions.table_recorder(catalog, table)
+    }
+
+    async fn emit_message(&mut self, args: &[Datum], txn: &mut dyn meridian_txn::api::KvTxn) -> Result<Datum> {
+        self.session.env.functions.emit_message(args, txn).await
     }
 
     fn key_changes(&mut self) -> Option<&mut KeyChanges> {

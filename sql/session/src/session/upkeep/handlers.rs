@@ -60,6 +60,7 @@ impl Handler for SqlHandler {
         Ok(Some(match self.kind {
             JobKind::RowTtl => row_ttl::definitions(catalog),
             JobKind::Subscription => logical_replication::subscription_jobs(catalog)?,
+            JobKind::ChangeLog => logical_replication::change_log_jobs(&database, catalog).await?,
             JobKind::Migration => upgrade::definitions(&database, catalog)?,
             JobKind::DroppedData => dropped_data::definitions(&database).await?,
             JobKind::ScheduledSql => {
@@ -90,6 +91,7 @@ impl Handler for SqlHandler {
             JobKind::RowTtl => row_ttl::run(database, run).boxed().await.map_err(of_table),
             JobKind::Analyze => changes::run_analyze(database, run).boxed().await.map_err(of_table),
             JobKind::Subscription => logical_replication::run_subscription(database, run).boxed().await,
+            JobKind::ChangeLog => logical_replication::run_change_log(database, run).boxed().await,
             JobKind::Migration => upgrade::run(database, run).boxed().await,
             JobKind::DroppedData => dropped_data::run(database, run).boxed().await,
             JobKind::IndexBuild | JobKind::VectorRebuild => index_job::run(database, run).boxed().await,

@@ -51,7 +51,6 @@ impl Scenario for StreamEvents {
             format!("CREATE TRIGGER keep AFTER INSERT ON {SUBSCRIBED}.stream_events FOR EACH ROW EXECUTE FUNCTION {SUBSCRIBED}.keep()"),
             format!("ALTER TABLE {SUBSCRIBED}.stream_events ENABLE REPLICA TRIGGER keep"),
             format!("INSERT INTO {PUBLISHED}.gauges SELECT g, 0 FROM generate_series(1, {GAUGES}) g"),
-            // Without `truncate`, a rewrite is published as the rows that differ.
             format!("CREATE PUBLICATION events FOR TABLES IN SCHEMA {PUBLISHED} WITH (publish = 'insert, update, delete')"),
             "CREATE SUBSCRIPTION events CONNECTION 'loopback' PUBLICATION events".to_owned(),
         ];

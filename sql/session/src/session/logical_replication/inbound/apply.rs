@@ -175,7 +175,7 @@ impl<'w> Applier<'w> {
                 self.targets.remove(&relation.id);
                 self.relations.insert(relation.id, relation);
             }
-            (Message::Type(..) | Message::Origin(_), _) => {}
+            (Message::Type(..) | Message::Origin(_) | Message::Logical(..), _) => {}
             (Message::Begin(commit, micros, _), None) => {
                 self.open = Some(commit);
                 self.oldest_unapplied.lock().get_or_insert(micros);

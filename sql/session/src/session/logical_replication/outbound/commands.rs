@@ -2,25 +2,29 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use meridian_clock::Timestamp;
 use meridian_sql_ddl::boolean_option;
-use meridian_txn::api::{KvTxn, LockWait};
+use meridian_txn::api::{KvTxn, LockWait, ObjectLocks};
 
 use super::super::pgoutput::Lsn;
 use super::super::{REPLICATION_PARAMETER, reader};
-use super::encoder::Format;
-use super::slots::{self, HANDOVER, consumed_at, position_after};
-use super::source::Selection;
+use super::consumer::{Consumer, Output, invalid, table_names};
+use super::positions::{head, position_after};
+use super::slot_reader::SlotReader;
+use super::slots::{self, HANDOVER};
 use super::stream::ChangeStream;
 use super::syntax::{self, Command, Options};
+use super::{change_log, recorded_tables};
 use crate::catalog::descriptor::RoleDescriptor;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::snapshot;
 use crate::rights::check::refused;
 use crate::session::Session;
 use crate::session::api::{Field, ResultSink, SessionStart, TransactionStatus};
+use crate::session::settings::millis;
 use crate::session::show::{field, text};
 use crate::session::upkeep::{TextRows, present_catalog};
 use crate::types::{DataType, Datum};
@@ -31,8 +35,14 @@ const TEMPORARY_SLOTS_MAX: usize = 16;
 /// The state of a session that was opened with `replication=database`.
 #[derive(Default)]
 pub(in crate::session) struct ReplicationConnection {
-    /// An open transaction at each slot's position.
-    temporary_slots: BTreeMap<String, parking_lot::Mutex<Box<dyn KvTxn>>>,
+    temporary_slots: BTreeMap<String, TemporarySlot>,
+}
+
+enum TemporarySlot {
+    /// The lock of its row. The job of the change log removes a row that is not locked.
+    Stored { _lock: ObjectLocks },
+    /// Before cluster version 10: an open transaction at its position.
+    Local(parking_lot::Mutex<Box<dyn KvTxn>>),
 }
 
 impl ReplicationConnection {
@@ -46,10 +56,6 @@ impl ReplicationConnection {
     }
 }
 
-fn invalid<T>(message: impl Into<String>) -> Result<T> {
-    Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message))
-}
-
 /// `export`, `use` or `nothing`. Every slot survives a failover, and there are no prepared transactions to decode.
 fn snapshot_action(options: &Options) -> Result<&str> {
     options.iter().try_fold("export", |action, (name, value)| match (name.as_str(), value.as_str()) {
@@ -57,30 +63,13 @@ fn snapshot_action(options: &Options) -> Result<&str> {
         ("export_snapshot", _) => Ok("export"),
         ("use_snapshot", _) => Ok("use"),
         ("noexport_snapshot", _) => Ok("nothing"),
+        ("tables", _) => Ok(action),
         ("failover" | "two_phase", _) => boolean_option(name, value).map(|_| action),
         _ => invalid(format!("unrecognized option of CREATE_REPLICATION_SLOT: {name} '{value}'")),
     })
 }
 
-/// What the options of `pgoutput` select. Those that only permit more kinds of messages need none to be sent.
-pub(super) fn selection(options: &Options) -> Result<(Selection, Format)> {
-    let (mut selection, mut format) = (None, Format::Text);
-    for (name, value) in options {
-        match (name.as_str(), value.as_str()) {
-            ("proto_version", "1" | "2" | "3" | "4") | ("streaming", "parallel") | ("origin", "any") => {}
-            ("streaming" | "two_phase" | "messages", _) => _ = boolean_option(name, value)?,
-            ("binary", _) => format = if boolean_option(name, value)? { Format::Binary } else { Format::Text },
-            ("origin" | "proto_version", _) => return Err(SqlError::unsupported(format!("pgoutput with {name} '{value}'"))),
-            ("publication_names", _) => selection = Some(Selection::Publications(syntax::names(value)?)),
-            ("all_tables", "true") => selection = Some(Selection::AllTables),
-            ("all_tables", "roots") => selection = Some(Selection::AllRoots),
-            _ => return invalid(format!("unrecognized pgoutput option: {name}")),
-        }
-    }
-    selection.map_or_else(|| invalid("option \"publication_names\" missing"), |selection| Ok((selection, format)))
-}
-
-async fn send_row(names: [&str; 4], row: [Datum; 4], sink: &mut dyn ResultSink) -> Result<()> {
+async fn send_row<const N: usize>(names: [&str; N], row: [Datum; N], sink: &mut dyn ResultSink) -> Result<()> {
     let ty = |value: &Datum| if matches!(value, Datum::Int4(_)) { DataType::INT4 } else { DataType::TEXT };
     let fields: Arc<[Field]> = names.iter().zip(&row).map(|(name, value)| field(name, ty(value))).collect();
     sink.begin(&fields).await?;
@@ -104,13 +93,9 @@ impl Session {
             return self.simple_query(sql, sink).await.map(|()| None);
         };
         self.check_usable()?;
-        let snapshot = match &command {
-            Command::CreateSlot { options, .. } => Some(self.slot_snapshot(snapshot_action(options)? == "use").await?),
-            _ => None,
-        };
         self.begin_activity(sql);
         let cancel = self.cancel.with_deadline(None);
-        let outcome = cancel.run(Box::pin(self.run_command(command, snapshot, sink))).await.and_then(|outcome| outcome);
+        let outcome = cancel.run(Box::pin(self.run_command(command, sink))).await.and_then(|outcome| outcome);
         if !matches!(outcome, Ok(Some(_))) {
             self.end_stream();
         }
@@ -122,42 +107,46 @@ impl Session {
         self.end_activity(None, tokio::time::Instant::now());
     }
 
-    async fn run_command(
-        &mut self,
-        command: Command,
-        snapshot: Option<Timestamp>,
-        sink: &mut dyn ResultSink,
-    ) -> Result<Option<ChangeStream>> {
+    async fn run_command(&mut self, command: Command, sink: &mut dyn ResultSink) -> Result<Option<ChangeStream>> {
         present_catalog(&self.db).await?;
         slots::check_allowed(&self.db, self.env.role)?;
         let tag = match command {
             Command::IdentifySystem => {
-                let (id, position) = (slots::system_identifier(&self.db).await?, Lsn(self.db.kv.now().as_raw()));
+                let (id, position) =
+                    (slots::system_identifier(&self.db).await?, Lsn(head(&*self.db.kv, None).await?.lsn.max(self.db.kv.now().as_raw())));
                 let row = [text(id.to_string()), Datum::Int4(1), text(position.to_string()), text(&self.env.database)];
                 send_row(["systemid", "timeline", "xlogpos", "dbname"], row, sink).await?;
                 "IDENTIFY_SYSTEM"
             }
+            Command::TranslatePosition(position) => {
+                let other = change_log::translate(&self.db, position.0).await?;
+                send_row(["position"], [other.map_or(Datum::Null, |other| text(Lsn(other).to_string()))], sink).await?;
+                "TRANSLATE_POSITION"
+            }
             Command::CreateSlot { name, is_temporary, plugin, options } => {
-                let at = snapshot.ok_or_else(|| SqlError::internal("a slot without a snapshot"))?;
                 slots::check_plugin(&plugin)?;
-                self.create_slot(&name, is_temporary, at).await?;
+                let (at, position) = self.create_slot(&name, is_temporary, &options).await?;
+                // Every node can import the snapshot afterwards.
+                self.db.kv.wait_past(at).await;
                 let exported = if snapshot_action(&options)? == "export" { text(snapshot::name(at)) } else { Datum::Null };
-                let row = [text(name), text(Lsn(position_after(at)).to_string()), exported, text(plugin)];
+                let row = [text(name), text(Lsn(position).to_string()), exported, text(plugin)];
                 send_row(["slot_name", "consistent_point", "snapshot_name", "output_plugin"], row, sink).await?;
                 "CREATE_REPLICATION_SLOT"
             }
             Command::DropSlot { name, waits } => {
-                if self.temporary_slots().remove(&name).is_none() {
-                    slots::remove(&self.db, &name, self.pid, if waits { LockWait::Block(None) } else { HANDOVER }).await?;
+                match self.temporary_slots().remove(&name) {
+                    Some(TemporarySlot::Stored { .. }) => slots::remove_locked(&self.db, &slots::temporary_name(&name, self.pid)).await?,
+                    Some(TemporarySlot::Local(_)) => {}
+                    None => slots::remove(&self.db, &name, self.pid, if waits { LockWait::Block(None) } else { HANDOVER }).await?,
                 }
                 "DROP_REPLICATION_SLOT"
             }
-            Command::Start { slot, from, options } => return self.start_stream(slot, from, selection(&options)?).await.map(Some),
+            Command::Start { slot, from, options } => return self.start_stream(slot, from.0, Output::parse(&options)?).await.map(Some),
         };
         sink.complete(tag).await.map(|()| None)
     }
 
-    fn temporary_slots(&mut self) -> &mut BTreeMap<String, parking_lot::Mutex<Box<dyn KvTxn>>> {
+    fn temporary_slots(&mut self) -> &mut BTreeMap<String, TemporarySlot> {
         &mut self.replication.get_or_insert_default().temporary_slots
     }
 
@@ -177,45 +166,58 @@ impl Session {
         snapshot::named(&name.rows.concat().concat()).ok_or_else(|| SqlError::internal("an exported snapshot has no name"))
     }
 
-    async fn create_slot(&mut self, name: &str, is_temporary: bool, at: Timestamp) -> Result<()> {
+    /// Returns the slot's snapshot and its position.
+    async fn create_slot(&mut self, name: &str, is_temporary: bool, options: &Options) -> Result<(Timestamp, u64)> {
         slots::check_slot_name(name)?;
-        if self.temporary_slots().contains_key(name) {
+        let (db, of, pid, is_used) = (self.db.clone(), self.database, self.pid, snapshot_action(options)? == "use");
+        if self.temporary_slots().contains_key(name) || !is_temporary && slots::find(&db, name).await?.is_some() {
             return Err(slots::duplicate(name));
         }
-        if !is_temporary {
-            slots::create(&self.db, name, self.database, at).await?;
-        } else if self.temporary_slots().len() < TEMPORARY_SLOTS_MAX {
-            let txn = reader(&*self.db.kv, Some(at));
-            self.temporary_slots().insert(name.to_owned(), txn.into());
-        } else {
+        if is_temporary && self.temporary_slots().len() >= TEMPORARY_SLOTS_MAX {
             return Err(SqlError::new(SqlState::CONFIGURATION_LIMIT_EXCEEDED, "all replication slots are in use"));
         }
-        // Every node can import the snapshot afterwards.
-        self.db.kv.wait_past(at).await;
-        Ok(())
+        let has_log = db.kv.change_store().is_some();
+        if is_temporary && !has_log {
+            let at = self.slot_snapshot(is_used).await?;
+            self.temporary_slots().insert(name.to_owned(), TemporarySlot::Local(reader(&*db.kv, Some(at)).into()));
+            return Ok((at, position_after(at)));
+        }
+        let row = if is_temporary { slots::temporary_name(name, pid) } else { name.to_owned() };
+        let lock = slots::lock(&db, &row, pid, HANDOVER).await?;
+        if let Some((_, list)) = options.iter().find(|(option, _)| has_log && option == "tables") {
+            let (row, tables) = (row.clone(), table_names(list)?);
+            recorded_tables::edit(&db, (of, true), move |slots| _ = slots.insert(row.clone(), tables.clone())).await?;
+        }
+        let created = slots::create(&db, &row, (of, pid), Box::pin(self.slot_snapshot(is_used))).await?;
+        if is_temporary {
+            self.temporary_slots().insert(name.to_owned(), TemporarySlot::Stored { _lock: lock });
+        }
+        Ok(created)
     }
 
     /// Without a slot, the stream begins at `from`, or now if that is 0.
-    async fn start_stream(&mut self, slot: Option<String>, from: Lsn, output: (Selection, Format)) -> Result<ChangeStream> {
+    async fn start_stream(&mut self, name: Option<String>, mut from: u64, output: Output) -> Result<ChangeStream> {
         if self.status() != TransactionStatus::Idle {
             return Err(SqlError::new(SqlState::ACTIVE_SQL_TRANSACTION, "START_REPLICATION cannot run inside a transaction block"));
         }
-        let (db, now) = (self.db.clone(), self.db.kv.now());
-        let temporary = slot.as_ref().and_then(|name| self.temporary_slots().get_mut(name).map(|txn| txn.get_mut().read_timestamp()));
-        let (earliest, slot) = match (temporary, slot) {
-            (Some(at), _) => (at, None),
-            (None, Some(name)) => {
-                let (slot, lock) = slots::acquire(&db, &name, self.pid, HANDOVER).await?;
-                slots::check_database(&name, &slot, self.database)?;
-                (consumed_at(slot.confirmed), Some((name, lock)))
+        let (db, of, pid, mut lock, mut slot) = (self.db.clone(), self.database, self.pid, ObjectLocks::default(), None);
+        match name.map(|name| (self.temporary_slots().get_mut(&name), name)) {
+            Some((Some(TemporarySlot::Local(txn)), _)) => from = from.max(position_after(txn.get_mut().read_timestamp())),
+            Some((Some(TemporarySlot::Stored { .. }), name)) => {
+                let row = slots::temporary_name(&name, pid);
+                slot = Some((row.clone(), slots::find(&db, &row).await?.ok_or_else(|| slots::missing(&name))?));
             }
-            (None, None) => (if from.0 == 0 { now } else { Timestamp::ZERO }, None),
-        };
-        let after = earliest.max(consumed_at(from.0));
-        // A position of another node's clock may be a little ahead. One of another cluster would skip changes without a word.
-        if after > now.plus(std::time::Duration::from_secs(5)) {
-            return invalid(format!("position {from} is in the future"));
+            Some((None, name)) => {
+                let (found, taken) = slots::acquire(&db, &name, pid, HANDOVER).await?;
+                slots::check_database(&name, &found, of)?;
+                (slot, lock) = (Some((name, found)), taken);
+            }
+            None if from == 0 => from = position_after(db.kv.now()),
+            None => {}
         }
-        ChangeStream::open(self, output, after, slot).await
+        let (view, encoding) = (self.env.view.clone(), self.env.settings.get("client_encoding")?);
+        let consumer = Consumer::new(db, of, (view, &encoding), self.cancel.with_deadline(None))?;
+        let timeout = millis(&self.env.settings.get("wal_sender_timeout")?).filter(|millis| *millis > 0).map(Duration::from_millis);
+        Ok(ChangeStream::new(SlotReader::open(consumer, output, slot, from).await?, lock, timeout))
     }
 }

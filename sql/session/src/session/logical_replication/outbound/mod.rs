@@ -2,52 +2,49 @@
 //!
 //! ```text
 //!   syntax commands   IDENTIFY_SYSTEM, CREATE_REPLICATION_SLOT, START_REPLICATION, …
-//!   slots             positions that outlive connections, and the SQL functions for them
 //!   slot_changes      the SQL functions that return the changes of a slot
-//!   stream            polls for changes, and follows the catalog
-//!   source            a published table at one time: where its rows are, and how to decode them
-//!   window            the changes between two timestamps, with the rows that they replace, in the order of their commits
-//!   sorted_changes    reads a window, and gives the changes that a consumer gets
-//!   operations        which changes a publication gets that has only some of insert, update and delete
+//!   stream            keepalives and feedback beside a reader
+//!   slot_reader       reads a slot from versions, from the change log, or from one after the other
+//!   log_job           the job that extends and trims the change log
+//!   slots             positions that outlive connections, and the SQL functions for them
+//!   slot_status       how far slots lag, and which are lost
+//!   recorded_tables   makes writers record tables
+//!   change_log        the changes that writers record, in the order of their commits
+//!   versions          changes that are derived from the versions of rows
+//!   positions         LSNs and timestamps, and their translation
+//!   consumer frames   what a consumer asks for; the batches that it gets
+//!   relation          the messages that describe tables and rows
 //!   row_filter        which rows a publication with a WHERE condition gets
-//!   schema_change     a transaction that changes published tables, and may move their rows to other storage
-//!   moved_rows        the difference between a table's rows before and after such a move
-//!   writer_checks     transactions that cannot be published are refused
-//!   transient_rows    rows that come to a key and go from it in one transaction
-//!   unique_keys       updates that take a unique key from each other
-//!   encoder           changes as messages
 //! ```
-//! **(O1) A stream has every committed change once, in the order of commit timestamps.** Each poll exports what lies between the end of the last
-//! one and a timestamp that every clock has passed. By B1 nothing commits there afterwards.
 
+mod change_log;
 mod commands;
-mod encoder;
-mod moved_rows;
-mod operations;
+mod consumer;
+mod frames;
+mod log_job;
+mod positions;
+mod recorded_tables;
+mod relation;
 mod row_filter;
-mod schema_change;
 mod slot_changes;
+mod slot_reader;
+mod slot_status;
 mod slots;
-mod sorted_changes;
-mod source;
 mod stream;
 mod syntax;
-mod transient_rows;
-mod unique_keys;
-mod window;
-mod writer_checks;
+mod versions;
 
+pub(in crate::session) use self::change_log::{Recorders, current_position, emit_message};
 pub(in crate::session) use self::commands::ReplicationConnection;
+pub(in crate::session) use self::consumer::Consumer;
+pub(in crate::session) use self::log_job::{change_log_jobs, run_change_log};
 pub(in crate::session) use self::slot_changes::read_changes;
-pub(super) use self::slots::protect_slots;
-pub(in crate::session) use self::slots::{SlotMoves, call_function, remove_slots_of, slot_statuses};
+pub(super) use self::slot_status::protect_slots;
+pub(in crate::session) use self::slot_status::slot_statuses;
+pub(in crate::session) use self::slots::{SlotMoves, call_function, remove_slots_of};
 pub use self::stream::ChangeStream;
-pub(in crate::session) use self::stream::Consumer;
 use crate::cancel::CancelToken;
 use crate::error::Result;
-
-/// After so many rows without a message for the consumer, a loop calls [`yield_to_keepalives`].
-const ROWS_BETWEEN_YIELDS: u64 = 10_000;
 
 /// Called between two pieces of long work. One task does that work and sends the keepalives, and a local request need not wait.
 async fn yield_to_keepalives(cancel: &CancelToken) -> Result<()> {

@@ -1,12 +1,13 @@
-//! Evaluates the row filter of a published table on stored rows.
+//! Evaluates the row filter of a published table.
 
 use std::sync::Arc;
 
 use meridian_sql_catalog::row_filter;
 
+use super::super::pgoutput::Lsn;
 use crate::catalog::descriptor::{Oid, TableDescriptor};
 use crate::catalog::snapshot::CatalogSnapshot;
-use crate::error::Result;
+use crate::error::{Result, SqlError};
 use crate::exec::scan::layout::{EntryReader, IndexLayout};
 use crate::functions::{CatalogLookup, EvalContext};
 use crate::plan::eval::{EvalCx, eval};
@@ -44,9 +45,20 @@ impl RowFilter {
             row.resize(*ordinal, Datum::Null);
             row.push(value);
         }
+        self.matches_row(&row, catalog)
+    }
+
+    /// `row` has the columns of the table's descriptor.
+    pub fn matches_row(&self, row: &[Datum], catalog: &dyn CatalogLookup) -> Result<bool> {
         // The condition is immutable, so it uses neither time nor randomness.
         let mut rng = meridian_clock::Entropy::seeded(0).rng();
         let functions = EvalContext { transaction_micros: 0, statement_micros: 0, session: neutral_session(), rng: &mut rng, catalog };
-        Ok(matches!(eval(&self.condition, &row, &mut EvalCx::new(functions, &[], &[]))?, Datum::Bool(true)))
+        Ok(matches!(eval(&self.condition, row, &mut EvalCx::new(functions, &[], &[]))?, Datum::Bool(true)))
     }
+}
+
+/// Tells the operator how to get past the transaction in which the filter of a table has failed.
+pub(super) fn explain_failure(mut error: SqlError, table: &str, (commit, end): (Lsn, Lsn)) -> SqlError {
+    error.fields().context = Some(format!("row filter of table \"{table}\", in the transaction that ends at {end}"));
+    error.hint(format!("To skip that transaction, first consume the changes up to {commit}. Then advance the slot to its end."))
 }

@@ -8,9 +8,9 @@ use bytes::Bytes;
 use tokio::sync::mpsc;
 
 use super::super::pgoutput::{Frame, Lsn, Message};
-use super::commands::selection;
-use super::slots::{self, HANDOVER, SlotMoves, consumed_at, position_after};
-use super::stream::{ChangeReader, Consumer};
+use super::consumer::{Consumer, Output};
+use super::slot_reader::SlotReader;
+use super::slots::{self, HANDOVER, SlotMoves};
 use super::syntax::Options;
 use crate::catalog::descriptor::Oid;
 use crate::error::{Result, SqlError, SqlState};
@@ -64,27 +64,24 @@ pub(in crate::session) async fn read_changes(
     let database = consumer.database.clone();
     slots::check_allowed(&database, role)?;
     let Arguments { slot: name, until, rows_max, options } = Arguments::parse(args)?;
-    let (slot, _lock) = slots::acquire(&database, name, pid, HANDOVER).await?;
+    let (mut slot, _lock) = slots::acquire(&database, name, pid, HANDOVER).await?;
     slots::check_database(name, &slot, consumer.of)?;
-    let (selection, format) = selection(&options)?;
-    let mut reader = ChangeReader::open(consumer, selection, consumed_at(slot.confirmed)).await?;
+    let mut reader = SlotReader::open(consumer, Output::parse(&options)?, Some((name.to_owned(), slot.clone())), 0).await?;
     if rows_max.is_some_and(i64::is_negative) {
         return Ok(());
     }
-    let now = database.kv.now();
-    let until = until.map_or(now, |position| consumed_at(position).min(now));
+    slot.confirmed = reader.position;
     let (sender, receiver) = mpsc::channel(1);
-    let encoder = reader.encoder(format, sender);
     let reach = if rows_max.is_some() { FIRST_WINDOW } else { Duration::MAX };
     let mut rows = std::pin::pin!(emit_rows(receiver, rows_max, emit));
-    // An error also closes the channel, so the reader's outcome is looked at first. It counts only if the rows before it are too few.
-    let stopped_at = tokio::select! {
+    // The reader's end closes the channel. Its error counts only if the rows before it are too few.
+    let reached = tokio::select! {
         biased;
-        Err(error) = reader.read_until(until, reach, encoder) => Some(rows.await?.ok_or(error)?),
-        stopped_at = &mut rows => stopped_at?,
+        outcome = reader.read_until(until.unwrap_or(u64::MAX), reach, sender) => rows.await?.map_or(outcome, Ok)?,
+        stopped_at = &mut rows => stopped_at?.unwrap_or_default(),
     };
     if let Some(moves) = moves {
-        moves.advance(&database, (name, &slot), stopped_at.unwrap_or(position_after(until))).await?;
+        moves.advance(&database, (name, &slot), reached).await?;
     }
     Ok(())
 }
@@ -106,8 +103,12 @@ async fn emit_rows(mut batches: mpsc::Receiver<Vec<Bytes>>, rows_max: Option<i64
             }
             emit(vec![lsn(position), Datum::Oid(xid), Datum::Bytea(message[..].into())])?;
             rows += 1;
-            if message.starts_with(b"C") && rows_max.is_some_and(|most| rows >= most) {
-                return Ok(Some(position));
+            // A message that is not transactional stands alone.
+            if message.starts_with(b"C") || message.starts_with(b"M\0") {
+                xid = 0;
+                if rows_max.is_some_and(|most| rows >= most) {
+                    return Ok(Some(position));
+                }
             }
         }
     }

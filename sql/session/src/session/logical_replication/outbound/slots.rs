@@ -2,14 +2,19 @@
 
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use meridian_clock::Timestamp;
 pub(super) use meridian_sql_ddl::subscription_options::check_slot_name;
-use meridian_txn::api::{Kv, KvError, KvTxn, LockWait, ObjectLocks};
+use meridian_txn::api::{KvTxn, LockWait, ObjectLocks};
 
 use super::super::{claim, claims, reader};
+use super::change_log;
+use super::positions::{head, position_after, times_of};
+use super::recorded_tables::present_definitions;
 use crate::catalog::descriptor::Oid;
 use crate::catalog::replication;
-use crate::catalog::replication::state::{self, Slot, SlotStatus, SystemIdentifier};
+use crate::catalog::replication::log::is_lsn;
+use crate::catalog::replication::state::{self, Slot, SystemIdentifier};
 use crate::error::{Result, SqlError, SqlState};
 use crate::rights::check::refused;
 use crate::session::Database;
@@ -18,19 +23,16 @@ use crate::types::{Datum, Other};
 
 /// The slots of a cluster: `max_replication_slots`.
 const SLOTS_MAX: usize = 100;
-/// Consumers confirm their position about this often. The metrics test only older positions for loss.
-const ACTIVE_LAG_MAX: Duration = Duration::from_secs(10);
 /// How long a session waits for a slot whose last consumer has just left.
 pub(super) const HANDOVER: LockWait = LockWait::Block(Some(Duration::from_secs(1)));
 
-/// The newest timestamp that a consumer at `position` has.
-pub(super) fn consumed_at(position: u64) -> Timestamp {
-    Timestamp::from_raw(position.saturating_sub(1))
+/// The name of a temporary slot's row. No client can use it, since it has a blank.
+pub(super) fn temporary_name(name: &str, pid: i32) -> String {
+    format!("{name} {pid}")
 }
 
-/// The position of a consumer that has everything up to `at`.
-pub(super) fn position_after(at: Timestamp) -> u64 {
-    at.as_raw().saturating_add(1)
+pub(super) fn is_temporary(name: &str) -> bool {
+    name.contains(' ')
 }
 
 pub(super) fn check_plugin(plugin: &str) -> Result<()> {
@@ -49,7 +51,7 @@ pub(super) fn check_allowed(database: &Database, role: Oid) -> Result<()> {
     Ok(())
 }
 
-fn missing(name: &str) -> SqlError {
+pub(super) fn missing(name: &str) -> SqlError {
     SqlError::new(SqlState::UNDEFINED_OBJECT, format!("replication slot \"{name}\" does not exist"))
 }
 
@@ -57,19 +59,28 @@ pub(super) fn duplicate(name: &str) -> SqlError {
     SqlError::new(SqlState::DUPLICATE_OBJECT, format!("replication slot \"{name}\" already exists"))
 }
 
-fn lock_name(slot: &str) -> Vec<u8> {
+pub(super) fn lock_name(slot: &str) -> Vec<u8> {
     [b"L", slot.as_bytes()].concat()
+}
+
+/// Keeps other sessions from a slot, which need not exist.
+pub(super) async fn lock(database: &Database, name: &str, pid: i32, wait: LockWait) -> Result<ObjectLocks> {
+    if let Some(lock) = claim(&*database.kv, lock_name(name), pid, wait).await? {
+        return Ok(lock);
+    }
+    let holder = claims(&*database.kv).await.get(&lock_name(name)).map(|pid| format!(" for PID {pid}")).unwrap_or_default();
+    Err(SqlError::new(SqlState::OBJECT_IN_USE, format!("replication slot \"{name}\" is active{holder}")))
+}
+
+pub(super) async fn find(database: &Database, name: &str) -> Result<Option<Slot>> {
+    state::read(&mut *reader(&*database.kv, None), name.as_bytes()).await
 }
 
 /// Takes a slot for one session.
 pub(super) async fn acquire(database: &Database, name: &str, pid: i32, wait: LockWait) -> Result<(Slot, ObjectLocks)> {
     check_slot_name(name)?;
-    let Some(lock) = claim(&*database.kv, lock_name(name), pid, wait).await? else {
-        let holder = claims(&*database.kv).await.get(&lock_name(name)).map(|pid| format!(" for PID {pid}")).unwrap_or_default();
-        return Err(SqlError::new(SqlState::OBJECT_IN_USE, format!("replication slot \"{name}\" is active{holder}")));
-    };
-    let slot = state::read(&mut *reader(&*database.kv, None), name.as_bytes()).await?;
-    Ok((slot.ok_or_else(|| missing(name))?, lock))
+    let lock = lock(database, name, pid, wait).await?;
+    Ok((find(database, name).await?.ok_or_else(|| missing(name))?, lock))
 }
 
 /// `55000` if the slot is one of another database.
@@ -80,25 +91,45 @@ pub(super) fn check_database(name: &str, slot: &Slot, database: Oid) -> Result<(
     Err(SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, format!("replication slot \"{name}\" was not created in this database")))
 }
 
-/// Makes a slot for the changes after `at`.
-pub(super) async fn create(database: &Database, name: &str, of: Oid, at: Timestamp) -> Result<()> {
-    check_slot_name(name)?;
-    let mut slot = Slot::default();
-    (slot.database, slot.confirmed) = (of, position_after(at));
-    let write = async |txn: &mut dyn KvTxn, name: String, slot: Slot| match state::slots(txn).await? {
-        all if all.contains_key(&name) => Err(duplicate(&name)),
-        all if all.len() >= SLOTS_MAX => Err(SqlError::new(SqlState::CONFIGURATION_LIMIT_EXCEEDED, "all replication slots are in use")),
-        _ => state::write(txn, name.as_bytes(), Some(&slot)),
+/// Makes a slot for the changes after the snapshot that `take_snapshot` returns. Returns that snapshot, and the slot's position.
+pub(super) async fn create(
+    database: &Database,
+    name: &str,
+    (of, pid): (Oid, i32),
+    take_snapshot: BoxFuture<'_, Result<Timestamp>>,
+) -> Result<(Timestamp, u64)> {
+    let (definitions, mut slot) = (present_definitions(database, of).await?, Slot::default());
+    let is_unpublished = definitions.publications.is_empty();
+    let snapshot = if database.kv.change_store().is_some() && (is_unpublished || definitions.recording.is_some()) {
+        let start = slot.start.insert(change_log::start_at_snapshot(database, (of, pid), take_snapshot).await?);
+        start.is_provisional = is_unpublished && !definitions.recording.is_some_and(|slots| slots.contains_key(name));
+        start.snapshot
+    } else {
+        take_snapshot.await?
     };
-    database.catalog.internal(|txn| Box::pin(write(txn, name.to_owned(), slot.clone()))).await
+    (slot.database, slot.confirmed) = (of, slot.start.map_or(position_after(snapshot), |start| start.lsn));
+    database.catalog.internal(|txn| Box::pin(insert(txn, name.to_owned(), slot.clone()))).await?;
+    Ok((snapshot, slot.confirmed))
+}
+
+/// A temporary slot replaces the one that an earlier session with its process id has left.
+async fn insert(txn: &mut dyn KvTxn, name: String, slot: Slot) -> Result<()> {
+    let mut all = if is_temporary(&name) { Default::default() } else { state::slots(txn).await? };
+    all.retain(|name, _| !is_temporary(name));
+    match all.contains_key(&name) {
+        true => Err(duplicate(&name)),
+        false if all.len() >= SLOTS_MAX => Err(SqlError::new(SqlState::CONFIGURATION_LIMIT_EXCEEDED, "all replication slots are in use")),
+        false => state::write(txn, name.as_bytes(), Some(&slot)),
+    }
 }
 
 pub(super) async fn remove(database: &Database, name: &str, pid: i32, wait: LockWait) -> Result<()> {
-    async fn delete(txn: &mut dyn KvTxn, name: String) -> Result<()> {
-        state::write::<Slot>(txn, name.as_bytes(), None)
-    }
     let _lock = acquire(database, name, pid, wait).await?;
-    database.catalog.internal(|txn| Box::pin(delete(txn, name.to_owned()))).await
+    remove_locked(database, name).await
+}
+
+pub(super) async fn remove_locked(database: &Database, name: &str) -> Result<()> {
+    database.catalog.internal(|txn| Box::pin(std::future::ready(state::write::<Slot>(txn, name.as_bytes(), None)))).await
 }
 
 /// Removes the slots of a database, in the transaction that drops it. No consumer is connected to it any more.
@@ -109,7 +140,22 @@ pub(in crate::session) async fn remove_slots_of(database: Oid, txn: &mut dyn KvT
 
 /// Moves a slot to `position`, unless it is further. Returns where it is.
 pub(super) async fn advance(database: &Database, name: &str, position: u64) -> Result<u64> {
-    move_slot(database, name, position, u64::max).await
+    let kv = &*database.kv;
+    let end = if is_lsn(position) { head(kv, None).await?.lsn } else { 0 };
+    let position = position.min(end.max(kv.now().as_raw()));
+    let confirmed = edit(database, name, move |slot| confirm(slot, position)).await?.confirmed;
+    if is_lsn(confirmed) || !is_lsn(position) {
+        return Ok(confirmed);
+    }
+    let as_timestamp = position_after(times_of(kv, position).await?.0);
+    Ok(edit(database, name, move |slot| confirm(slot, as_timestamp)).await?.confirmed)
+}
+
+/// An LSN counts only from the slot's start in the log.
+fn confirm(slot: &mut Slot, position: u64) {
+    if !is_lsn(position) || slot.start.is_some_and(|start| position >= start.lsn) {
+        slot.confirmed = slot.confirmed.max(position);
+    }
 }
 
 /// The slots that a transaction has moved, each with its position before. A retry inside the server must read their changes again.
@@ -129,19 +175,20 @@ impl SlotMoves {
     /// Undoes the moves since `mark`.
     pub async fn undo(&mut self, database: &Database, mark: usize) -> Result<()> {
         for (name, position) in self.0.split_off(mark.min(self.0.len())) {
-            Box::pin(move_slot(database, &name, position, u64::min)).await?;
+            Box::pin(edit(database, &name, move |slot| slot.confirmed = slot.confirmed.min(position))).await?;
         }
         Ok(())
     }
 }
 
-async fn move_slot(database: &Database, name: &str, position: u64, choose: fn(u64, u64) -> u64) -> Result<u64> {
-    async fn write(txn: &mut dyn KvTxn, name: String, position: u64, choose: fn(u64, u64) -> u64) -> Result<u64> {
+/// Changes a slot's row, and returns it.
+pub(super) async fn edit(database: &Database, name: &str, change: impl Fn(&mut Slot) + Copy + Send + Sync + 'static) -> Result<Slot> {
+    async fn write(txn: &mut dyn KvTxn, name: String, change: impl Fn(&mut Slot)) -> Result<Slot> {
         let mut slot: Slot = state::lock(txn, name.as_bytes()).await?.ok_or_else(|| missing(&name))?;
-        slot.confirmed = choose(slot.confirmed, position);
-        state::write(txn, name.as_bytes(), Some(&slot)).map(|()| slot.confirmed)
+        change(&mut slot);
+        state::write(txn, name.as_bytes(), Some(&slot)).map(|()| slot)
     }
-    database.catalog.internal(|txn| Box::pin(write(txn, name.to_owned(), position, choose))).await
+    database.catalog.internal(|txn| Box::pin(write(txn, name.to_owned(), change))).await
 }
 
 /// The cluster's identifier. The first caller draws it.
@@ -154,48 +201,6 @@ pub(super) async fn system_identifier(database: &Database) -> Result<SystemIdent
         state::write(txn, &[], Some(&new)).map(|()| new)
     }
     database.catalog.internal(|txn| Box::pin(read_or_write(txn))).await
-}
-
-/// An open transaction at a position. `None`: the versions there may be gone.
-async fn reader_at(kv: &dyn Kv, position: u64) -> Result<Option<Box<dyn KvTxn>>> {
-    let mut txn = reader(kv, Some(consumed_at(position).min(kv.now())));
-    match state::read::<SystemIdentifier>(&mut *txn, &[]).await {
-        Err(error) if matches!(error.kv(), Some(KvError::TimestampOutOfRange(_))) => Ok(None),
-        outcome => outcome.map(|_| Some(txn)),
-    }
-}
-
-/// The rows of `pg_replication_slots`.
-pub(in crate::session) async fn slot_statuses(kv: &dyn Kv) -> Result<Vec<SlotStatus>> {
-    let slots = state::slots(&mut *reader(kv, None)).await?;
-    let (claims, mut statuses) = (if slots.is_empty() { Default::default() } else { claims(kv).await }, Vec::new());
-    for (name, slot) in slots {
-        let mut status = SlotStatus::default();
-        (status.pid, status.is_lost) = (claims.get(&lock_name(&name)).copied(), reader_at(kv, slot.confirmed).await?.is_none());
-        (status.name, status.slot) = (name, slot);
-        statuses.push(status);
-    }
-    Ok(statuses)
-}
-
-/// Keeps a transaction open at each slot, which holds back garbage collection up to `--snapshot-age-max`. Every node does, so any can serve the slot.
-pub(in crate::session::logical_replication) async fn protect_slots(database: &Database, held: &mut Vec<Box<dyn KvTxn>>) -> Result<()> {
-    let (kv, catalog) = (&*database.kv, database.catalog.latest());
-    let read_at = kv.follower_read_timestamp();
-    let mut slots = state::slots(&mut *reader(kv, Some(read_at))).await?;
-    slots.retain(|_, slot| catalog.databases.contains_key(&slot.database));
-    // The older ones end only after the newer ones have begun.
-    *held = slots.values().map(|slot| reader(kv, Some(consumed_at(slot.confirmed).min(kv.now())))).collect();
-    let reads: Vec<_> = slots.values().map(|slot| lag_of(kv, slot.confirmed, read_at)).collect();
-    let lags = futures::future::try_join_all(reads).await?;
-    *database.replication_gauges.slots.lock() = lags;
-    Ok(())
-}
-
-/// The age of a position at the time when it was read. `None`: the slot is lost.
-async fn lag_of(kv: &dyn Kv, position: u64, read_at: Timestamp) -> Result<Option<Duration>> {
-    let lag = read_at.since(consumed_at(position).min(read_at));
-    Ok((lag < ACTIVE_LAG_MAX || reader_at(kv, position).await?.is_some()).then_some(lag))
 }
 
 /// A SQL function for slots. `caller`: role, database and process id.
@@ -216,8 +221,8 @@ pub(in crate::session) async fn call_function(
         }
         ("pg_create_logical_replication_slot", [_, plugin, ..]) => {
             check_plugin(plugin.as_str().unwrap_or_default())?;
-            let at = database.kv.now();
-            create(database, name, of, at).await.map(|()| position_after(at))?
+            check_slot_name(name)?;
+            create(database, name, (of, pid), change_log::snapshot_now(database)).await?.1
         }
         ("pg_replication_slot_advance", [_, Datum::Other(target)]) => {
             let Other::Lsn(target) = **target else { return Err(SqlError::internal("a position of another type")) };
@@ -228,7 +233,7 @@ pub(in crate::session) async fn call_function(
                 let message = format!("cannot advance replication slot to {target}, minimum is {least}");
                 return Err(SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
             }
-            moves.advance(database, (name, &slot), target.min(database.kv.now().as_raw())).await?
+            moves.advance(database, (name, &slot), target).await?
         }
         _ => return Err(SqlError::unsupported(format!("function {function}"))),
     };

@@ -9,9 +9,23 @@ pub(super) type Options = Vec<(String, String)>;
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Command {
     IdentifySystem,
-    CreateSlot { name: String, is_temporary: bool, plugin: String, options: Options },
-    DropSlot { name: String, waits: bool },
-    Start { slot: Option<String>, from: Lsn, options: Options },
+    /// Our own: returns the timestamp for an LSN, or the LSN for a timestamp.
+    TranslatePosition(Lsn),
+    CreateSlot {
+        name: String,
+        is_temporary: bool,
+        plugin: String,
+        options: Options,
+    },
+    DropSlot {
+        name: String,
+        waits: bool,
+    },
+    Start {
+        slot: Option<String>,
+        from: Lsn,
+        options: Options,
+    },
 }
 
 const PHYSICAL: [&str; 5] = ["base_backup", "timeline_history", "read_replication_slot", "upload_manifest", "alter_replication_slot"];
@@ -83,6 +97,8 @@ pub(super) fn parse(text: &str) -> Result<Option<Command>> {
     let mut tokens = Tokens(text);
     let command = if tokens.accept("identify_system") {
         Command::IdentifySystem
+    } else if tokens.accept("translate_position") {
+        Command::TranslatePosition(tokens.next()?.parse()?)
     } else if tokens.accept("create_replication_slot") {
         let (name, is_temporary) = (tokens.next()?, tokens.accept("temporary"));
         tokens.expect_logical()?;

@@ -11,16 +11,17 @@ use meridian_storage::Key;
 use meridian_txn::api::{Columns, Get, Got};
 use sha2::{Digest, Sha256};
 
-use super::super::pgoutput::Value;
-use super::super::reader;
+use super::super::yield_to_keepalives;
+use super::ROWS_BETWEEN_YIELDS;
 use super::encoder::{Encoder, Types};
 use super::source::Source;
 use super::window::{RowPages, sorter};
-use super::{ROWS_BETWEEN_YIELDS, yield_to_keepalives};
 use crate::cancel::CancelToken;
 use crate::error::{Result, SqlError};
 use crate::exec::backfill::sorted::{EntrySorter, SortedEntries};
 use crate::session::Database;
+use crate::session::logical_replication::pgoutput::Value;
+use crate::session::logical_replication::reader;
 
 const HASH_BYTES: usize = size_of::<u128>();
 /// Where a scanned row has its key, behind two hashes.

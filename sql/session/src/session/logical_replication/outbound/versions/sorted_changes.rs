@@ -12,11 +12,12 @@ use bytes::{Buf, Bytes};
 use meridian_clock::Timestamp;
 use meridian_storage::Key;
 
+use super::super::yield_to_keepalives;
+use super::ROWS_BETWEEN_YIELDS;
 use super::operations::KeyEvents;
 use super::source::Source;
 use super::transient_rows::TransientRows;
 use super::unique_keys::TakenKeys;
-use super::{ROWS_BETWEEN_YIELDS, yield_to_keepalives};
 use crate::cancel::CancelToken;
 use crate::catalog::replication::markers::POSITION_BYTES;
 use crate::error::{Result, SqlError};

@@ -5,26 +5,18 @@ use std::sync::Arc;
 
 use meridian_storage::Span;
 
-use super::super::pgoutput::{Column, FULL_IDENTITY, Relation};
-use super::row_filter::RowFilter;
+use super::super::consumer::Selection;
+use super::super::relation::{describe, schema_name};
+use super::super::row_filter::RowFilter;
 use super::unique_keys::UniqueKey;
-use crate::catalog::advice::ReplicaIdentity;
 use crate::catalog::colocation::{Buckets, ordinary_key};
-use crate::catalog::descriptor::{ColumnDescriptor, Oid, TableDescriptor};
+use crate::catalog::descriptor::Oid;
 use crate::catalog::keys::{index_prefix, partition_prefix};
 use crate::catalog::replication::{Definitions, Publication, PublishedTable, published_tables};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError};
 use crate::exec::scan::layout::{EntryReader, IndexLayout};
-
-/// The tables that a consumer asks for.
-#[derive(Debug)]
-pub(super) enum Selection {
-    Publications(Vec<String>),
-    AllTables,
-    /// All tables, with the changes of partitions under the name of their root.
-    AllRoots,
-}
+use crate::session::logical_replication::pgoutput::Relation;
 
 /// A table or partition with rows.
 pub(super) struct Source {
@@ -40,22 +32,6 @@ pub(super) struct Source {
     pub filter: Option<RowFilter>,
 }
 
-fn schema_name<'c>(catalog: &'c CatalogSnapshot, table: &PublishedTable) -> &'c str {
-    catalog.schemas.get(&table.shown_as.schema).map_or("", |schema| &schema.name)
-}
-
-/// The kind of the replica identity, and its columns. Where PostgreSQL would refuse updates for lack of one, it is the whole row.
-fn identity(table: &PublishedTable, stored: &TableDescriptor, columns: &[u32]) -> (u8, Vec<u32>) {
-    let own_oid = |oid: Oid| table.shown_as.partition.as_ref().and_then(|of| of.indexes.get(&oid)).map_or(oid, |own| own.oid);
-    let (kind, index) = match table.shown_as.replica_identity {
-        ReplicaIdentity::Default => (b'd', stored.primary_key().filter(|index| index.deferrable.is_none())),
-        ReplicaIdentity::Index(oid) => (b'i', stored.all_indexes().find(|index| own_oid(index.oid) == oid)),
-        ReplicaIdentity::Full | ReplicaIdentity::Nothing => (FULL_IDENTITY, None),
-    };
-    let key = index.map(|index| index.declared().iter().map(|key| key.column).collect::<Vec<_>>());
-    key.filter(|key| key.iter().all(|column| columns.contains(column))).map_or((FULL_IDENTITY, columns.to_vec()), |key| (kind, key))
-}
-
 impl Source {
     fn new(catalog: &CatalogSnapshot, table: PublishedTable) -> Result<Self> {
         let stored = table.holder.table().ok_or_else(|| SqlError::internal("a published table has no rows"))?;
@@ -63,14 +39,7 @@ impl Source {
         let prefix =
             table.partition.map_or_else(|| index_prefix(storage, primary.id), |number| partition_prefix(storage, primary.id, number));
         let spans = Buckets::of(primary).map_or_else(|| vec![Span::prefix(prefix.clone())], |buckets| buckets.spans(&prefix));
-        let mut shown: Vec<&ColumnDescriptor> = table.columns().collect();
-        shown.sort_by_key(|column| table.shown_as.attnum(column.id));
-        let columns: Vec<u32> = shown.iter().map(|column| column.id).collect();
-        let (identity, key) = identity(&table, stored, &columns);
-        let describe =
-            |of: &&ColumnDescriptor| Column { is_key: key.contains(&of.id), name: of.name.clone(), ty: of.ty.0, typmod: of.typmod };
-        let (schema, name) = (schema_name(catalog, &table).to_owned(), table.shown_as.name.clone());
-        let relation = Relation { id: table.shown_as.id, schema, name, identity, columns: shown.iter().map(describe).collect() };
+        let (relation, columns) = describe(catalog, &table, stored);
         let reader = IndexLayout::new(stored, primary)?.reader(stored, &columns)?;
         let unique_keys = if table.operations.update { UniqueKey::all_of(stored) } else { Vec::new() };
         let filter = table.row_filter.as_ref().map(|text| RowFilter::bind(catalog, table.holder.database, stored, text)).transpose()?;

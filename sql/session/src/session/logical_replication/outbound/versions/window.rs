@@ -11,19 +11,19 @@ use meridian_storage::Span;
 use meridian_storage::mvcc::{Export, ExportPage, ExportedVersion, Selection, unpack_versions};
 use meridian_txn::api::{Columns, Get, Got, KvTxn};
 
-use super::super::reader;
+use super::super::yield_to_keepalives;
 use super::operations::has_every_row_change;
 use super::sorted_changes::{CHANGE, DELETE, IF_REPLACED, INSERT, MAY_SPLIT, SortedChanges, TRANSIENT, UPDATE};
 use super::source::{Source, Sources};
 use super::transient_rows::{DISCARDED, OCCUPIED, VACANT};
 use super::unique_keys::TakenKeys;
-use super::yield_to_keepalives;
 use crate::cancel::CancelToken;
 use crate::catalog::replication::markers::{self, DELETED, EventPiece, INSERTED, KEY_LEFT, KEY_TAKEN, MORE, POSITION_BYTES};
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::backfill::sorted::EntrySorter;
 use crate::exec::memory::MemoryBudget;
 use crate::session::Database;
+use crate::session::logical_replication::reader;
 
 /// A window spills beyond this.
 const MEMORY_BYTES: usize = 32 << 20;

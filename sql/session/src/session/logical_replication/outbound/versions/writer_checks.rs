@@ -10,6 +10,11 @@ use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError, SqlState};
 use crate::session::Session;
 
+/// Whether the slots of a database still get their changes from versions.
+fn streams_versions(catalog: &CatalogSnapshot, database: Oid) -> Result<bool> {
+    Ok(markers::are_needed(catalog, database) && Definitions::in_database(catalog, database)?.recording.is_none())
+}
+
 impl Session {
     /// What a publication has of the `written` tables, by OID.
     fn published_among(
@@ -25,7 +30,7 @@ impl Session {
     /// Fails if a statement changes how a table is published whose rows the transaction has written. A table may still be published for the first time.
     pub(in crate::session) fn check_altered_publications(&self, before: &CatalogSnapshot, after: &CatalogSnapshot) -> Result<()> {
         let written = self.env.functions.statistics.monitor().written();
-        if written.is_empty() || !markers::are_needed(after, self.database) {
+        if written.is_empty() || !streams_versions(after, self.database)? {
             return Ok(());
         }
         let [committed, before, altered] =
@@ -51,7 +56,7 @@ impl Session {
     /// Fails if a TRUNCATE discards storage that the transaction has created and may have written, and a consumer needs those writes.
     pub(in crate::session) fn check_published_truncation(&self, before: &CatalogSnapshot, after: &CatalogSnapshot) -> Result<()> {
         let written = self.env.functions.statistics.monitor().written();
-        if written.is_empty() || !markers::are_needed(after, self.database) {
+        if written.is_empty() || !streams_versions(after, self.database)? {
             return Ok(());
         }
         let committed = self.db.catalog.latest();
@@ -75,7 +80,7 @@ impl Session {
 
     /// Fails if the transaction has written rows that ATTACH or DETACH PARTITION has brought under another row filter.
     fn check_filtered_partitions(&self, before: &CatalogSnapshot, after: &CatalogSnapshot, written: &FxHashSet<Oid>) -> Result<()> {
-        if written.is_empty() || !markers::are_needed(after, self.database) {
+        if written.is_empty() || !streams_versions(after, self.database)? {
             return Ok(());
         }
         let former_holder = |id: Oid| before.relations.get(&id).map(|old| old.partition.as_ref().map_or(id, |of| of.table));
@@ -102,7 +107,7 @@ impl Session {
         let mut written = self.env.functions.statistics.monitor().written();
         self.check_filtered_partitions(&before, after, &written)?;
         written.retain(|id| storage(&before, id).zip(storage(after, id)).is_some_and(|(old, new)| old != new));
-        if written.is_empty() {
+        if written.is_empty() || !streams_versions(after, self.database)? {
             return Ok(());
         }
         for publication in Definitions::in_database(after, self.database)?.publications.iter().filter(|of| !of.operations.truncate) {

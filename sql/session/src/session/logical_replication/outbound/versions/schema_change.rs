@@ -8,9 +8,10 @@ use std::sync::Arc;
 
 use meridian_clock::Timestamp;
 
+use super::super::consumer::Selection;
 use super::encoder::{Encoder, Types};
 use super::moved_rows::{MovedRows, Side};
-use super::source::{Selection, Source, Sources};
+use super::source::{Source, Sources};
 use super::window::{Window, versions_between};
 use crate::cancel::CancelToken;
 use crate::catalog::descriptor::Oid;

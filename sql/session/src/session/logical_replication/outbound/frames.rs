@@ -1,0 +1,64 @@
+//! Hands frames to a consumer in batches.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use meridian_clock::Timestamp;
+use tokio::sync::mpsc;
+
+use super::super::pgoutput::Frame;
+use super::consumer::Consumer;
+use crate::error::{Result, SqlError, SqlState};
+use crate::session::background::now_micros;
+
+/// How often an idle stream tells its position, and how often a slot's row is written.
+pub(super) const REPORT_EVERY: Duration = Duration::from_secs(1);
+/// Frames are handed over in batches of about this size.
+const BATCH_BYTES: usize = 64 << 10;
+/// 2000-01-01 in microseconds since 1970.
+const POSTGRES_EPOCH_MICROS: i64 = 946_684_800_000_000;
+
+pub(super) type FrameSender = mpsc::Sender<Vec<Bytes>>;
+
+/// A time as messages have it.
+pub(super) fn micros(at: Timestamp) -> i64 {
+    (at.unix_nanos() / 1000) as i64 - POSTGRES_EPOCH_MICROS
+}
+
+pub(super) struct FrameWriter {
+    consumer: Consumer,
+    frames: FrameSender,
+    batch: Vec<Bytes>,
+    batch_bytes: usize,
+}
+
+impl FrameWriter {
+    pub fn new(consumer: &Consumer, frames: FrameSender) -> Self {
+        FrameWriter { consumer: consumer.clone(), frames, batch: Vec::new(), batch_bytes: 0 }
+    }
+
+    pub async fn flush_if_full(&mut self) -> Result<()> {
+        if self.batch_bytes >= BATCH_BYTES { self.flush().await } else { Ok(()) }
+    }
+
+    pub fn put(&mut self, frame: &Frame) {
+        let bytes = frame.encode(now_micros(&self.consumer.database));
+        self.batch_bytes += bytes.len();
+        self.batch.push(bytes);
+    }
+
+    /// Whether frames wait to be sent.
+    pub fn has_frames(&self) -> bool {
+        !self.batch.is_empty()
+    }
+
+    /// Waits while the consumer is behind.
+    pub async fn flush(&mut self) -> Result<()> {
+        self.batch_bytes = 0;
+        self.frames
+            .send(std::mem::take(&mut self.batch))
+            .await
+            .map_err(|_| SqlError::new(SqlState::CONNECTION_FAILURE, "the consumer has left"))?;
+        self.consumer.cancel.go_on().await
+    }
+}

@@ -1,0 +1,111 @@
+//! The job of the change log. It orders new transactions, removes those that every slot has, and cleans up after slots.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use meridian_sql_jobs::{JobKind, JobSpec, Run, Schedule};
+use meridian_txn::api::LockWait;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::super::{claim, reader};
+use super::positions::head;
+use super::{change_log, recorded_tables, slots};
+use crate::catalog::descriptor::ROOT_ROLE_OID;
+use crate::catalog::replication::Definitions;
+use crate::catalog::replication::state::{self, Slot};
+use crate::catalog::snapshot::CatalogSnapshot;
+use crate::error::{Result, SqlState};
+use crate::session::Database;
+use crate::session::upkeep::{job_pid, present_catalog};
+
+/// The time between two rounds after one that has found transactions, and after another.
+const ROUND_EVERY: (Duration, Duration) = (Duration::from_millis(100), Duration::from_millis(200));
+/// The same while no table is recorded. Only messages can come then.
+const IDLE_ROUND_EVERY: Duration = Duration::from_secs(10);
+/// A transaction stays for one to two such periods after the last slot has passed it. That covers a slot that is being created or moved back.
+const TRIM_EVERY: Duration = Duration::from_secs(15);
+
+fn has_published_tables(catalog: &CatalogSnapshot) -> bool {
+    let mut all = catalog.databases.values().filter_map(|database| Definitions::of(database).ok());
+    all.any(|of| !of.publications.is_empty() || of.recording.is_some_and(|slots| !slots.is_empty()))
+}
+
+/// The job exists from the first publication or slot on.
+pub(in crate::session) async fn change_log_jobs(database: &Database, catalog: &CatalogSnapshot) -> Result<Vec<JobSpec>> {
+    let is_needed = database.kv.change_store().is_some() && (has_published_tables(catalog) || change_log::has_begun(database).await?);
+    let spec = || JobSpec::new(JobKind::ChangeLog, 0, (ROOT_ROLE_OID, 0), "order and trim published changes");
+    Ok(is_needed.then(|| spec().with_schedule(Schedule::Continuous)).into_iter().collect())
+}
+
+pub(in crate::session) async fn run_change_log(database: &Arc<Database>, run: &Arc<Run>) -> Result<()> {
+    let both = futures::future::try_join(order_forever(database, run), maintain_forever(database, job_pid(&run.job)));
+    run.cancel_token().run(both).await?.map(drop)
+}
+
+async fn order_forever(database: &Database, run: &Run) -> Result<()> {
+    let (mut lsn, mut next_idle_round) = (0, Instant::now());
+    loop {
+        let (started, before) = (Instant::now(), lsn);
+        if started >= next_idle_round || has_published_tables(&database.catalog.latest()) {
+            lsn = change_log::extend(database).await?.lsn;
+            run.set_error(None);
+            next_idle_round = started + IDLE_ROUND_EVERY;
+        }
+        sleep_until(started + if lsn > before { ROUND_EVERY.0 } else { ROUND_EVERY.1 }).await;
+    }
+}
+
+async fn maintain_forever(database: &Arc<Database>, pid: i32) -> Result<()> {
+    let mut needed_before = 0;
+    loop {
+        let log_head = head(&*database.kv, None).await?;
+        let slots = state::slots(&mut *reader(&*database.kv, None)).await?;
+        let positions = slots.values().filter_map(|slot| Some(slot.confirmed.max(slot.start?.lsn)));
+        let needed = positions.filter(|position| *position >= log_head.trimmed.1).fold(log_head.lsn, u64::min);
+        change_log::trim(database, needed.min(std::mem::replace(&mut needed_before, needed))).await?;
+        let catalog = present_catalog(database).await?;
+        clean_up_slots(database, &catalog, &slots, pid).await?;
+        match update_recording(database, &catalog, &slots, pid).await {
+            Err(error) if error.code == SqlState::LOCK_NOT_AVAILABLE => tracing::debug!(%error, "the recorded tables change later"),
+            outcome => outcome?,
+        }
+        sleep(TRIM_EVERY).await;
+    }
+}
+
+/// Removes the temporary slots of ended sessions. A provisional slot needs no versions once its database has a publication.
+async fn clean_up_slots(database: &Database, catalog: &CatalogSnapshot, all: &BTreeMap<String, Slot>, pid: i32) -> Result<()> {
+    for (name, slot) in all {
+        if slots::is_temporary(name) {
+            if let Some(_lock) = claim(&*database.kv, slots::lock_name(name), pid, LockWait::NoWait).await? {
+                slots::remove_locked(database, name).await?;
+            }
+        } else if slot.start.is_some_and(|start| start.is_provisional)
+            && !Definitions::in_database(catalog, slot.database)?.publications.is_empty()
+        {
+            slots::edit(database, name, |slot| slot.start.iter_mut().for_each(|start| start.is_provisional = false)).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Starts to record the publications of an earlier release, and ends the recording for dropped slots.
+async fn update_recording(database: &Arc<Database>, catalog: &CatalogSnapshot, all: &BTreeMap<String, Slot>, pid: i32) -> Result<()> {
+    let databases: Vec<_> = catalog.databases.values().map(|descriptor| descriptor.id).collect();
+    for of in databases {
+        let definitions = Definitions::in_database(catalog, of)?;
+        if definitions.recording.is_none() && !definitions.publications.is_empty() {
+            recorded_tables::edit(database, (of, false), |_| ()).await?;
+        }
+        for name in definitions.recording.unwrap_or_default().into_keys() {
+            if all.get(&name).is_none_or(|slot| slot.database != of)
+                && let Some(_lock) = claim(&*database.kv, slots::lock_name(&name), pid, LockWait::NoWait).await?
+                && slots::find(database, &name).await?.is_none_or(|slot| slot.database != of)
+            {
+                recorded_tables::edit(database, (of, false), move |slots| _ = slots.remove(&name)).await?;
+            }
+        }
+    }
+    Ok(())
+}

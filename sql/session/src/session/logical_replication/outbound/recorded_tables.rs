@@ -1,0 +1,45 @@
+//! Starts the recording of a database after an upgrade, and that of the tables which a slot streams without a publication.
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+
+use crate::catalog::descriptor::Oid;
+use crate::catalog::replication::Definitions;
+use crate::catalog::replication::recording::SlotTables;
+use crate::catalog::snapshot::CatalogSnapshot;
+use crate::catalog::store::Descriptor;
+use crate::error::{Result, SqlError};
+use crate::session::Database;
+use crate::session::ddl::Change;
+use crate::session::upkeep::{TextRows, open_session, present_catalog};
+
+pub(super) async fn present_definitions(database: &Database, of: Oid) -> Result<Definitions> {
+    Definitions::in_database(&*present_catalog(database).await?, of)
+}
+
+/// Turns the recording of a database on, and edits the tables of its slots. It waits for the writers of the added tables: without a limit
+/// if `is_patient`, and else it fails with `55P03` after a second.
+pub(super) fn edit<'d>(
+    database: &'d Arc<Database>,
+    (of, is_patient): (Oid, bool),
+    edit: impl Fn(&mut SlotTables) + Send + Sync + 'static,
+) -> BoxFuture<'d, Result<()>> {
+    let edited = move |catalog: &Arc<CatalogSnapshot>| {
+        let mut descriptor = catalog.databases.get(&of)?.as_ref().clone();
+        let mut all = Definitions::of(&descriptor).ok()?;
+        edit(all.recording.get_or_insert_default());
+        all.store_in(&mut descriptor).ok().map(|()| Descriptor::Database(descriptor))
+    };
+    Box::pin(async move {
+        let catalog = present_catalog(database).await?;
+        edited(&catalog).ok_or_else(|| SqlError::internal("the publications of a database cannot be read"))?;
+        let mut session = open_session(database, &catalog, of).await?;
+        if !is_patient {
+            session.simple_query("SET lock_timeout = '1s'", &mut TextRows::default()).await?;
+        }
+        let outcome = session.change_catalog_online(Change::Pin(Arc::new(edited))).await;
+        session.close().await;
+        outcome
+    })
+}

@@ -1,0 +1,94 @@
+//! What a slot gets from the change log: its positions, its snapshot, and changes whose tables and versions are gone.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use meridian_tests::differential::client::Client;
+use meridian_tests::differential::servers::{DATABASE, Meridian, USER};
+use meridian_tests::process::{Scratch, Server, ServerOptions, port};
+
+use crate::logical_replication::{At, ask, logical_postgres};
+use crate::stream_consumers::{CREATE_SLOT, changes};
+
+const PUBLISHED_TABLE: &str = "CREATE TABLE t (id int PRIMARY KEY, n int); CREATE PUBLICATION p FOR ALL TABLES";
+
+/// Consumes the slot `s`. Each change has its operation, table and row.
+fn consume(at: At, flags: &[&str]) -> Result<String> {
+    let lines = at.changes(&[&["--slot", "s"], flags].concat())?;
+    let rows = lines.iter().filter(|line| line["op"] != "commit").map(|line| format!("{} {} {}", line["op"], line["table"], line["row"]));
+    Ok(rows.collect::<Vec<_>>().join(", ").replace('"', ""))
+}
+
+#[test]
+fn a_consumer_returns_after_ddl_a_dropped_table_and_garbage_collection() -> Result<()> {
+    let (scratch, at) = (Scratch::new("returning-consumer")?, At(port(828)));
+    let mut node = Server::start_ready(ServerOptions::single(scratch.path(), at.0).flag("--gc-ttl", "2s"))?;
+    let first = at.ask("SELECT pg_current_wal_lsn()")?;
+    let statements = [
+        "CREATE TYPE mood AS ENUM ('low'); CREATE TABLE t (id int PRIMARY KEY, m mood, v text); CREATE PUBLICATION p FOR TABLE t",
+        CREATE_SLOT,
+        "INSERT INTO t VALUES (1, 'low', repeat('x', 1000000))",
+        "ALTER TYPE mood RENAME VALUE 'low' TO 'calm'; ALTER TABLE t RENAME TO u; ALTER TABLE u ALTER id TYPE bigint; UPDATE u SET v = 'y'",
+        "DELETE FROM u; DROP TABLE u; DROP TYPE mood",
+    ];
+    statements.iter().try_for_each(|sql| at.run(sql))?;
+    let positions = format!("SELECT lsn, xid FROM {}", changes("peek", "NULL, NULL", "p"));
+    let before = at.ask(&positions)?;
+    let is_clearing = "SELECT 'DROPPED DATA' IN (SELECT job_type FROM meridian_jobs)";
+    at.wait_for(is_clearing, "t").and_then(|()| at.wait_for(is_clearing, "f"))?;
+    node.kill().and_then(|()| node.restart()).and_then(|()| node.wait_ready(Duration::from_secs(90)))?;
+    ensure!(at.changes(&["--from", &first]).is_err_and(|error| error.to_string().contains("can no longer get changes")));
+    assert_eq!(at.ask(&positions)?, before);
+    assert_eq!(
+        consume(at, &["--publication", "p"])?.replace(&"x".repeat(1_000_000), "large"),
+        "insert t {id:1,m:low,v:large}, update u {id:1,m:calm,v:y}, delete u null"
+    );
+    Ok(())
+}
+
+#[test]
+fn transactions_come_in_the_order_of_their_commits_and_a_consumer_fails_no_writer() -> Result<()> {
+    let node = Meridian::start()?;
+    let (at, mut slow) = (At(node.port), Client::connect(node.port, USER, DATABASE)?);
+    [PUBLISHED_TABLE, "INSERT INTO t VALUES (1, 0)", CREATE_SLOT].iter().try_for_each(|sql| at.run(sql))?;
+    // It can only commit at a timestamp before the update.
+    ask(&mut slow, "BEGIN ISOLATION LEVEL SERIALIZABLE; INSERT INTO t SELECT 2, n FROM t WHERE id = 1")?;
+    let id = ask(&mut slow, "SELECT pg_current_xact_id()::xid")?;
+    at.run("UPDATE t SET n = 1 WHERE id = 1")?;
+    assert_eq!(consume(at, &["--publication", "p"])?, "update t {id:1,n:1}");
+    let between = at.ask("SELECT pg_current_wal_lsn()")?;
+    assert_eq!(ask(&mut slow, "COMMIT")?, "");
+    let columns = format!("DISTINCT xid::text, lsn - '{between}' BETWEEN 0 AND 1000");
+    assert_eq!(at.ask(&format!("SELECT {columns} FROM {}", changes("peek", "NULL, NULL", "p")))?, format!("{id}|t"));
+    Ok(())
+}
+
+#[test]
+fn a_slot_without_a_publication_records_its_tables() -> Result<()> {
+    let node = Meridian::start()?;
+    let at = At(node.port);
+    at.run("CREATE TABLE outbox (id int PRIMARY KEY); CREATE TABLE other (id int)")?;
+    assert_eq!(consume(at, &["--table", "outbox"])?, "");
+    at.run("INSERT INTO outbox VALUES (2), (1); INSERT INTO other VALUES (3); DELETE FROM outbox WHERE id = 2")?;
+    assert_eq!(consume(at, &["--table", "outbox"])?, "insert outbox {id:2}, insert outbox {id:1}, delete outbox null");
+    // Nobody has recorded this row.
+    at.run("INSERT INTO other VALUES (4)")?;
+    assert_eq!(consume(at, &[])?, "insert other {id:4}");
+    Ok(())
+}
+
+#[test]
+fn only_a_transactional_message_is_rolled_back() -> Result<()> {
+    let servers = (logical_postgres()?, Meridian::start()?);
+    for at in [At(servers.0.port), At(servers.1.port)] {
+        let emit = "SELECT pg_logical_emit_message(true, 'p', 'inside'), pg_logical_emit_message(false, 'p', 'beside'::bytea)";
+        [PUBLISHED_TABLE, CREATE_SLOT, &format!("BEGIN; {emit}; ROLLBACK"), emit].iter().try_for_each(|sql| at.run(sql))?;
+        let messages = |options: &str| {
+            let message = "CASE chr(get_byte(data, 0)) WHEN 'M' THEN encode(substr(data, 17), 'escape') ELSE chr(get_byte(data, 0)) END";
+            at.ask(&format!("SELECT {message} FROM {}", changes("peek", "NULL, NULL", options)))
+        };
+        assert_eq!(messages("p', 'messages', 'true")?, "beside beside B inside C");
+        ensure!(messages("p")?.is_empty());
+    }
+    Ok(())
+}
