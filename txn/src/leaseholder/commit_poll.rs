@@ -186,7 +186,7 @@ fn applied_entries(
     let inner = &mut *state.lock();
     state.admit_span(inner, span)?;
     inner.commits.mark_ordered(after);
-    let (until, mut entries) = (until.min(inner.commits.complete_until()), Vec::new());
+    let (until, mut entries) = (until.min(inner.commits.poll_limit()), Vec::new());
     for (id, anchor, latch) in inner.commits.until(until).filter(|(_, anchor, _)| span.contains(anchor)) {
         if let Some(latch) = latch.filter(|latch| inner.latches.is_held(*latch)) {
             return Err(Blocked::Latch(inner.latches.wait(latch)));

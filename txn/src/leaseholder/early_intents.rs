@@ -151,6 +151,14 @@ impl Leaseholders {
         }
     }
 
+    /// A staged commit with records holds up all change streams (O3), so its unlocked writes do not wait for an open transaction.
+    pub(super) fn refuse_to_wait(&self, header: &Header, key: &Key, intent: mvcc::Intent) -> Blocked {
+        if self.is_pending(intent.head(), header.read_ts) {
+            return KvError::LockNotAvailable { key: key.clone() }.into();
+        }
+        Blocked::Intent { key: key.clone(), intent: Box::new(intent), push_to: Some(header.read_ts) }
+    }
+
     /// Gives up the lock on `key` that was granted to a waiter, if an early intent has replaced the lock that it waited for.
     pub(super) fn yield_to_intent(&self, state: &RangeState, header: &Header, key: &Key, strength: LockStrength) -> Result<(), Refusal> {
         let intent = mvcc::intent(self.reader(), key)?.map(|intent| intent.head());

@@ -149,6 +149,10 @@ impl Leaseholders {
             // C8: an own intent is left where it is; below, an own version means committed.
             let mut intent = if known.is_some() || settled { None } else { mvcc::intent(reader, &write.key)? };
             if let Some(other) = intent.take_if(|intent| intent.attempt != attempt) {
+                if is_recorded && other.head().is_early() && matches!(write.landing, Landing::Absent | Landing::Unlocked(_) | Landing::Any)
+                {
+                    return Err(self.refuse_to_wait(header, &write.key, other));
+                }
                 *newest = self.take_over_row(state, &write.key, other, &mut batch)?.into();
                 mvcc::delete_intent(&mut batch, &write.key);
                 after.resolved.push(write.key.clone());
