@@ -42,9 +42,14 @@ impl Size {
 #[derive(Debug, Default)]
 pub(crate) struct CachedUsage(Mutex<Option<(u64, StoreUsage)>>);
 
+/// About how many bytes a replica of `span` takes, with the changes that it keeps for slots.
+pub(super) fn replica_bytes(ctx: &Context, span: &Span) -> Result<u64, StorageError> {
+    mvcc::change_log::replicated_spans(span).iter().map(|(space, (start, end))| ctx.engine.approximate_size(*space, start, end)).sum()
+}
+
 pub(super) fn measure(ctx: &Context, handle: &ReplicaHandle) {
     let flushed = handle.size.flushed.load(Ordering::Relaxed);
-    match mvcc::stored_bytes(&*ctx.engine, &handle.descriptor().span) {
+    match replica_bytes(ctx, &handle.descriptor().span) {
         Ok(bytes) => {
             handle.size.bytes.store(bytes, Ordering::Relaxed);
             handle.size.measured.store(flushed, Ordering::Relaxed);

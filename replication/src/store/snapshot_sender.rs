@@ -77,7 +77,7 @@ impl Sender {
     async fn send(&self) -> Result<Outcome, String> {
         let (ctx, SnapshotOrder { range, to, term, .. }) = (&self.ctx, self.order);
         let span = ctx.map.read().get(range).ok_or("the replica has gone")?.descriptor().span.clone();
-        let bytes = mvcc::stored_bytes(&*ctx.engine, &span).map_err(|e| e.to_string())?;
+        let bytes = super::sizes::replica_bytes(ctx, &span).map_err(|e| e.to_string())?;
         let mut waiting = std::pin::pin!(ctx.sending.for_size(bytes).acquire_owned());
         let _permit = loop {
             match timeout(PROGRESS_INTERVAL, &mut waiting).await {

@@ -13,7 +13,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use meridian_clock::controls::{self, Control};
 use meridian_storage::key::TABLE_PREFIX;
-use meridian_storage::{Key, Version, mvcc};
+use meridian_storage::{Key, Version};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
@@ -58,7 +58,7 @@ async fn step(handle: &ReplicaHandle, step: Step) -> Result<(), AdminError> {
 /// Bytes that a range holds on this node, about.
 pub(crate) fn bytes_of(ctx: &Context, range: &RangeDescriptor) -> u64 {
     // A size that is not known is no small one.
-    mvcc::stored_bytes(&*ctx.engine, &range.span).unwrap_or(u64::MAX)
+    crate::store::sizes::replica_bytes(ctx, &range.span).unwrap_or(u64::MAX)
 }
 
 /// Has the range to the left take in that of `right`. This node leads both.

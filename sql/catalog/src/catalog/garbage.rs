@@ -18,12 +18,13 @@
 //! them. One that would write there relies on the descriptor that said so, and cannot commit after the DROP.
 //! **Why it is idempotent.** What is empty may be emptied again, and the note outlives the rows: a crash anywhere leaves work that is done again.
 
-use std::collections::{BTreeMap, btree_map};
+use std::collections::{BTreeMap, BTreeSet, btree_map};
 use std::time::Duration;
 
 use meridian_clock::Timestamp;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
+use meridian_txn::api::span_config::span_config_key;
 use meridian_txn::api::{Columns, Get, Got, Scan};
 use meridian_txn::forget_borders;
 
@@ -31,6 +32,7 @@ use super::colocation::{self, Buckets};
 use super::descriptor::Oid;
 use super::keys::{index_prefix, partition_prefix, table_prefix};
 use super::locality::{Placing, forget_area};
+use super::replication::log;
 use super::store::{CatalogStore, garbage_key, garbage_prefix};
 use crate::error::Result;
 
@@ -100,6 +102,8 @@ pub async fn exists(store: &CatalogStore) -> Result<bool> {
 #[derive(Debug, Default)]
 pub struct Collector {
     seen: BTreeMap<Garbage, Timestamp>,
+    /// Their rows are gone, and their placement is still needed.
+    emptied: BTreeSet<Garbage>,
 }
 
 impl Collector {
@@ -107,13 +111,18 @@ impl Collector {
     pub async fn collect(&mut self, store: &CatalogStore) -> Result<u64> {
         let mut notes = notes(store).await?;
         self.seen.retain(|garbage, _| notes.contains_key(garbage));
+        self.emptied.retain(|garbage| notes.contains_key(garbage));
         let mut cleared = 0;
         for (garbage, buckets) in notes.clone() {
             let since = match self.seen.entry(garbage) {
                 btree_map::Entry::Occupied(known) => *known.get(),
                 btree_map::Entry::Vacant(new) => *new.insert(written_at(store, garbage).await?),
             };
-            if !clear(store, garbage.spans(buckets), since).await? {
+            if !self.emptied.contains(&garbage) && !clear(store, garbage.spans(buckets), since).await? {
+                continue;
+            }
+            if needs_placement(store, garbage, buckets.is_some(), since).await? {
+                self.emptied.insert(garbage);
                 continue;
             }
             notes.remove(&garbage);
@@ -141,6 +150,18 @@ async fn clear(store: &CatalogStore, spans: Vec<Span>, since: Timestamp) -> Resu
         }
     }
     Ok(true)
+}
+
+/// Whether the note's ranges have a placement, and may still hold changes for a slot. Those must stay in their region like the rows.
+async fn needs_placement(store: &CatalogStore, garbage: Garbage, is_colocated: bool, since: Timestamp) -> Result<bool> {
+    store
+        .internal(move |txn| {
+            Box::pin(async move {
+                let placements = Span::prefix(span_config_key(&table_prefix(garbage.storage)));
+                Ok(log::keeps_changes_before(txn, since).await? && (is_colocated || !txn.scan(scan(placements, 1)).await?.rows.is_empty()))
+            })
+        })
+        .await
 }
 
 /// Deletes a note with the borders and the placement of its rows. `dropped`: a database whose buckets are now empty for good.

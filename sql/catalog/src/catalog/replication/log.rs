@@ -111,6 +111,13 @@ pub async fn pages_after(txn: &mut dyn KvTxn, position: u64, limit: u64) -> Resu
     }
 }
 
+/// Whether the log has a transaction from before `time`, or may yet get one.
+pub(crate) async fn keeps_changes_before(txn: &mut dyn KvTxn, time: Timestamp) -> Result<bool> {
+    let Some(head) = super::state::read::<Head>(txn, &[]).await? else { return Ok(false) };
+    let first_page = pages_after(txn, head.trimmed.1, 1).await?.concat();
+    Ok(head.ordered < time || first_page.first().is_some_and(|oldest| oldest.recorded.position <= time))
+}
+
 /// A key that only this attempt writes.
 pub fn key_of_attempt(database: Oid, attempt: AttemptId) -> Key {
     catalog_key(&[&b"kM"[..], &database.to_be_bytes(), &attempt.0.to_be_bytes()].concat())
