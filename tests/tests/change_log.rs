@@ -92,3 +92,45 @@ fn only_a_transactional_message_is_rolled_back() -> Result<()> {
     }
     Ok(())
 }
+
+#[cfg(debug_assertions)]
+#[test]
+fn a_retry_inside_the_server_repeats_no_message() -> Result<()> {
+    let node = Meridian::start_with_env(&[("MERIDIAN_FORCE_RETRIES", "1")])?;
+    let at = At(node.port);
+    at.run(PUBLISHED_TABLE).and_then(|()| consume(at, &["--publication", "p"]))?;
+    at.run("INSERT INTO t SELECT count(pg_logical_emit_message(false, 'p', 'twice')) FROM generate_series(1, 2)")?;
+    let all = changes("peek", "NULL, NULL", "p', 'messages', 'true");
+    assert_eq!(at.ask(&format!("SELECT string_agg(chr(get_byte(data, 0)), '') FROM {all}"))?, "MMBRIC");
+    Ok(())
+}
+
+#[test]
+fn a_slot_starts_at_a_timestamp() -> Result<()> {
+    let node = Meridian::start()?;
+    let at = At(node.port);
+    let first = at.ask("SELECT pg_current_wal_lsn()")?;
+    [PUBLISHED_TABLE, CREATE_SLOT, "INSERT INTO t VALUES (1)"].iter().try_for_each(|sql| at.run(sql))?;
+    ["INSERT INTO t VALUES (2)", "INSERT INTO t VALUES (3)"].iter().try_for_each(|sql| at.run(sql))?;
+    let lines = at.changes(&["--from", &first])?;
+    let rest = consume(at, &["--publication", "p", "--from", lines[3]["position"].as_str().unwrap()])?;
+    // The transaction at that timestamp may have a later position, and then comes again.
+    assert_eq!(rest.trim_start_matches("insert t {id:2,n:null}, "), "insert t {id:3,n:null}");
+    Ok(())
+}
+
+#[test]
+fn an_insert_that_waits_for_a_large_transaction_stops_no_stream() -> Result<()> {
+    let node = Meridian::start()?;
+    let (at, mut large) = (At(node.port), Client::connect(node.port, USER, DATABASE)?);
+    let set_up = [PUBLISHED_TABLE, "ALTER TABLE t ADD v text", "ALTER TABLE t SPLIT AT VALUES (10)", CREATE_SLOT];
+    set_up.iter().try_for_each(|sql| at.run(sql))?;
+    assert_eq!(ask(&mut large, "BEGIN; INSERT INTO t SELECT g, 0, repeat('x', 4000) FROM generate_series(10, 10000) g")?, "");
+    let insert = std::thread::spawn(move || at.ask("INSERT INTO t VALUES (1), (10)"));
+    at.wait_for("SELECT count(*) FROM pg_stat_activity WHERE query LIKE 'INSERT%' AND now() - query_start > '1 s'", "1")?;
+    at.run("SET statement_timeout = '20s'; SELECT pg_current_wal_lsn()")?;
+    ask(&mut large, "ROLLBACK")?;
+    assert_eq!(insert.join().unwrap()?, "");
+    assert_eq!(consume(at, &["--publication", "p"])?, "insert t {id:1,n:null,v:null}, insert t {id:10,n:null,v:null}");
+    Ok(())
+}

@@ -47,6 +47,7 @@ pub(super) struct Checkpoint {
     advisory: advisory::Mark,
     /// How often the transaction had consumed changes of a replication slot.
     slot_moves: usize,
+    sent_messages: usize,
     sequences: CurrentValues,
     rng: Rng,
     /// The state of `random()` after `setseed`.
@@ -147,6 +148,7 @@ impl Session {
             portals: portals.iter().map(|(name, portal)| PortalMark::of(name, portal)).collect(),
             advisory: functions.checkpoint(),
             slot_moves: functions.slot_moves.mark(),
+            sent_messages: functions.sent_messages.current,
             sequences: sequences.current_values(),
             rng: rng.clone(),
             seeded: *view.seeded.0.lock(),
@@ -165,7 +167,7 @@ impl Session {
 
     /// Returns to a checkpoint, and drops the notices and warnings that wait to be sent. The caller has rolled the writes back.
     pub(super) async fn restore(&mut self, checkpoint: &Checkpoint) -> Result<()> {
-        let Checkpoint { transaction, statements, portals, advisory, slot_moves, sequences, rng, seeded } = checkpoint;
+        let Checkpoint { transaction, statements, portals, advisory, slot_moves, sent_messages, sequences, rng, seeded } = checkpoint;
         self.env.routines.notices = Default::default();
         let audited = self.restore_transaction(transaction);
         if !Arc::ptr_eq(statements, &self.statements) {
@@ -174,6 +176,7 @@ impl Session {
         }
         self.restore_portals(portals);
         self.env.sequences.restore(sequences);
+        self.env.functions.sent_messages.current = *sent_messages;
         self.env.rng = rng.clone();
         *self.env.view.seeded.0.lock() = *seeded;
         self.tell_of_rollback(audited).await;

@@ -276,9 +276,10 @@ impl Session {
             }
             if let Change::Statement(ddl) = change {
                 self.refuse_busy_tables(ddl, &catalog, &changes, &changed.jobs)?;
-                self.check_altered_publications(&catalog, changes.snapshot())?;
-                if matches!(ddl, Ddl::Truncate(_)) {
-                    self.check_published_truncation(&catalog, changes.snapshot())?;
+                let check =
+                    if matches!(ddl, Ddl::Truncate(_)) { Self::check_published_truncation } else { Self::check_altered_publications };
+                if let Err(refusal) = check(self, &catalog, changes.snapshot()) {
+                    Box::pin(self.refuse_unless_recorded(refusal)).await?;
                 }
                 // BEFORE TRUNCATE triggers see the rows under the locks, and may change the catalog.
                 if !std::mem::replace(&mut has_fired, true) && self.fire_truncate_triggers(ddl, TriggerTiming::Before).await? {

@@ -14,7 +14,7 @@ use super::cumulative::SessionStatistics;
 use super::database::Database;
 use super::forward::ProxyCall;
 use super::lending::Lent;
-use super::logical_replication::{Consumer, Recorders, SlotMoves, current_position, emit_message, read_changes};
+use super::logical_replication::{Consumer, Recorders, SentMessages, SlotMoves, current_position, emit_message, read_changes};
 use super::notifications::Notifications;
 use super::peers::{Signal, Signalled};
 use super::settings::Settings;
@@ -66,6 +66,7 @@ pub struct SessionFunctions {
     pub(super) changes_schedules: bool,
     /// The replication slots whose changes the transaction has consumed.
     pub(super) slot_moves: SlotMoves,
+    pub(super) sent_messages: SentMessages,
     pub(super) recorders: Recorders,
     uuids: UuidV7Sequence,
     uuid_rng: meridian_clock::Rng,
@@ -96,6 +97,7 @@ impl SessionFunctions {
             proxy: None,
             changes_schedules: false,
             slot_moves: SlotMoves::default(),
+            sent_messages: SentMessages::default(),
             recorders: Recorders::default(),
             uuids: UuidV7Sequence::default(),
             uuid_rng: db.new_generator("uuids"),
@@ -119,7 +121,7 @@ impl SessionFunctions {
             // A retry counts in the statistics, and gets new UUIDs.
             statistics: _, uuids: _, uuid_rng: _,
             // The checkpoint has a mark of its own for these.
-            slot_moves: _,
+            slot_moves: _, sent_messages: _,
             // A cache, by the version of the catalog.
             recorders: _,
             // A needless reload does no harm.
@@ -266,7 +268,7 @@ impl ExecutorFunctions for SessionFunctions {
         if let Some(call) = &self.proxy {
             call.check_function("pg_logical_emit_message")?;
         }
-        emit_message(&self.db, self.database, args, txn).await.map(crate::system_catalog::lsn)
+        emit_message(&self.db, self.database, args, txn, &mut self.sent_messages).await.map(crate::system_catalog::lsn)
     }
 
     fn key_changes(&mut self) -> Option<&mut crate::exec::dml::key_changes::KeyChanges> {

@@ -225,6 +225,7 @@ impl Session {
     pub(super) fn new_transaction(&mut self, explicit: bool, options: &BeginOptions) -> OpenTransaction {
         self.leave_former_database();
         self.env.functions.slot_moves = Default::default();
+        self.env.functions.sent_messages = Default::default();
         let ready = self.env.settings.ready();
         let level = options.level.unwrap_or(ready.isolation);
         let isolation = isolation_named(level);
@@ -481,7 +482,9 @@ impl Session {
         }
         if self.txn.is_some() {
             self.rely_on_relations().await?;
-            self.check_published_rewrites()?;
+            if let Err(refusal) = self.check_published_rewrites() {
+                Box::pin(self.refuse_unless_recorded(refusal)).await?;
+            }
         }
         self.env.functions.advisory.check()?;
         let cancel = self.cancel.clone();

@@ -27,8 +27,8 @@ pub(super) use self::metrics::ReplicationGauges;
 pub use self::metrics::ReplicationMetrics;
 pub use self::outbound::ChangeStream;
 pub(super) use self::outbound::{
-    Consumer, Recorders, ReplicationConnection, SlotMoves, call_function, change_log_jobs, current_position, emit_message, read_changes,
-    remove_slots_of, run_change_log, slot_statuses,
+    Consumer, Recorders, ReplicationConnection, SentMessages, SlotMoves, call_function, change_log_jobs, current_position, emit_message,
+    read_changes, remove_slots_of, run_change_log, slot_statuses,
 };
 use super::Database;
 use crate::error::Result;

@@ -70,6 +70,7 @@ async fn maintain_forever(database: &Arc<Database>, pid: i32) -> Result<()> {
             Err(error) if error.code == SqlState::LOCK_NOT_AVAILABLE => tracing::debug!(%error, "the recorded tables change later"),
             outcome => outcome?,
         }
+        start_idle_slots(database, &slots, pid).await?;
         sleep(TRIM_EVERY).await;
     }
 }
@@ -85,6 +86,20 @@ async fn clean_up_slots(database: &Database, catalog: &CatalogSnapshot, all: &BT
             && !Definitions::in_database(catalog, slot.database)?.publications.is_empty()
         {
             slots::edit(database, name, |slot| slot.start.iter_mut().for_each(|start| start.is_provisional = false)).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Gives the slots of an earlier release their start in the log. A connected consumer does that itself.
+async fn start_idle_slots(database: &Database, all: &BTreeMap<String, Slot>, pid: i32) -> Result<()> {
+    for (name, _) in all.iter().filter(|(_, slot)| slot.start.is_none()) {
+        if let Some(_lock) = claim(&*database.kv, slots::lock_name(name), pid, LockWait::NoWait).await?
+            && let Some(slot) = slots::find(database, name).await?.filter(|slot| slot.start.is_none())
+            && recorded_tables::present_definitions(database, slot.database).await?.recording.is_some()
+        {
+            let start = change_log::start_at_snapshot(database, (slot.database, pid), change_log::snapshot_now(database)).await?;
+            slots::edit(database, name, move |slot| slot.start = Some(start)).await?;
         }
     }
     Ok(())

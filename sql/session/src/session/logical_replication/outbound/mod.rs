@@ -34,7 +34,7 @@ mod stream;
 mod syntax;
 mod versions;
 
-pub(in crate::session) use self::change_log::{Recorders, current_position, emit_message};
+pub(in crate::session) use self::change_log::{Recorders, SentMessages, current_position, emit_message};
 pub(in crate::session) use self::commands::ReplicationConnection;
 pub(in crate::session) use self::consumer::Consumer;
 pub(in crate::session) use self::log_job::{change_log_jobs, run_change_log};

@@ -51,6 +51,7 @@ impl SlotReader {
         let Slot { confirmed, start, .. } = slot.unwrap_or_default();
         let mut reader = SlotReader { consumer, output, slot: name, position: confirmed, versions: None, start };
         reader.leave_log_unless_recorded().await?;
+        let from = reader.in_log(from).await?;
         let needs_timestamp = is_lsn(from) && !is_lsn(reader.position) && reader.start.is_none_or(|start| from < start.lsn);
         reader.position = reader.position.max(if needs_timestamp { position_after(times_of(&*kv, from).await?.0) } else { from });
         if !is_lsn(reader.position) {
@@ -59,6 +60,16 @@ impl SlotReader {
             reader.try_switch_to_log().await?;
         }
         Ok(reader)
+    }
+
+    /// Turns a timestamp after the slot's start in the log into an LSN.
+    async fn in_log(&self, position: u64) -> Result<u64> {
+        let Some(start) = self.start.filter(|start| !is_lsn(position) && position > position_after(start.snapshot)) else {
+            return Ok(position);
+        };
+        let database = &self.consumer.database;
+        let translated = change_log::translate(database, position.min(database.kv.now().as_raw())).await?;
+        Ok(translated.unwrap_or_default().max(start.lsn))
     }
 
     /// Whether writers record all that the consumer asks for.
@@ -138,7 +149,7 @@ impl SlotReader {
     /// Sends the transactions that have committed below `until`, and returns the position after them. Versions are read in windows that grow from `reach`.
     pub async fn read_until(&mut self, until: u64, reach: Duration, frames: FrameSender) -> Result<u64> {
         let database = self.consumer.database.clone();
-        let until = until.min(change_log::current_position(&database).await?);
+        let until = self.in_log(until).await?.min(change_log::current_position(&database).await?);
         let (start, mut reached) = (self.start.filter(|start| until >= start.lsn), self.position);
         if let Some(versions) = &mut self.versions {
             let end = match start {

@@ -25,4 +25,4 @@ pub(super) use self::reader::LogReader;
 pub(in crate::session) use self::recorder::Recorders;
 pub(in crate::session) use self::sequencer::current_position;
 pub(super) use self::sequencer::{extend, has_begun, snapshot_now, start_at_snapshot, translate, trim};
-pub(in crate::session) use self::writer::emit_message;
+pub(in crate::session) use self::writer::{SentMessages, emit_message};

@@ -1,6 +1,7 @@
 //! What a transaction records beside its rows, and what its commit needs if it has records.
 
 use std::collections::BTreeSet;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use bytes::Bytes;
 use meridian_txn::api::{KvTxn, LockMode, LockWait, Queueing};
@@ -28,8 +29,32 @@ fn seal(txn: &mut dyn KvTxn, label: Label) -> Result<()> {
     if txn.has_writes() { Ok(()) } else { Ok(txn.delete(key_of_attempt(label.0, txn.attempt()))?) }
 }
 
+/// The hashes of a transaction's messages that no rollback takes back. A retry inside the server must not send them again.
+#[derive(Default)]
+pub(in crate::session) struct SentMessages {
+    hashes: Vec<u64>,
+    /// So many of them belong to the present attempt. A retry sets this back.
+    pub current: usize,
+}
+
+impl SentMessages {
+    /// Whether an earlier attempt has sent the message. It then counts for this one.
+    fn reuse(&mut self, hash: u64) -> bool {
+        let Some(place) = (self.current..self.hashes.len()).find(|place| self.hashes[*place] == hash) else { return false };
+        self.hashes.swap(self.current, place);
+        self.current += 1;
+        true
+    }
+}
+
 /// `pg_logical_emit_message`. The result lies above all earlier commits, and a transactional message comes after it.
-pub(in crate::session) async fn emit_message(database: &Database, of: Oid, args: &[Datum], txn: &mut dyn KvTxn) -> Result<u64> {
+pub(in crate::session) async fn emit_message(
+    database: &Database,
+    of: Oid,
+    args: &[Datum],
+    txn: &mut dyn KvTxn,
+    sent: &mut SentMessages,
+) -> Result<u64> {
     let (is_transactional, prefix, content) = match args {
         [Datum::Bool(flag), Datum::Text(prefix), Datum::Text(content), ..] => (*flag, prefix, content.as_bytes()),
         [Datum::Bool(flag), Datum::Text(prefix), Datum::Bytea(content), ..] => (*flag, prefix, &content[..]),
@@ -39,10 +64,13 @@ pub(in crate::session) async fn emit_message(database: &Database, of: Oid, args:
         return Err(SqlError::unsupported("pg_logical_emit_message() before the cluster's upgrade is complete"));
     }
     let message = Change::Message { is_transactional, prefix: prefix.to_string(), content: Bytes::copy_from_slice(content) };
+    let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one((prefix.as_bytes(), content));
     // Before the log has begun, no slot can get the message.
-    if !is_transactional && has_begun(database).await? {
+    if !is_transactional && !sent.reuse(hash) && has_begun(database).await? {
         let write = |own: &mut dyn KvTxn| record(own, of, &Bytes::new(), &message).and_then(|()| seal(own, (of, Some(0))));
         database.catalog.internal(|own| Box::pin(std::future::ready(write(own)))).await?;
+        sent.hashes.push(hash);
+        sent.reuse(hash);
     }
     let position = current_position(database).await?;
     if is_transactional && is_lsn(position) {

@@ -5,17 +5,22 @@ use std::collections::BTreeMap;
 use rustc_hash::FxHashSet;
 
 use crate::catalog::descriptor::Oid;
-use crate::catalog::replication::{Definitions, Publication, PublishedTable, markers, published_tables};
+use crate::catalog::replication::{Definitions, Publication, PublishedTable, markers, published_tables, state};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError, SqlState};
 use crate::session::Session;
-
-/// Whether the slots of a database still get their changes from versions.
-fn streams_versions(catalog: &CatalogSnapshot, database: Oid) -> Result<bool> {
-    Ok(markers::are_needed(catalog, database) && Definitions::in_database(catalog, database)?.recording.is_none())
-}
+use crate::session::logical_replication::reader;
 
 impl Session {
+    /// Returns the error of one of the checks below, unless all slots of the database get new changes from the change log.
+    pub(in crate::session) async fn refuse_unless_recorded(&mut self, refusal: SqlError) -> Result<()> {
+        if Definitions::in_database(&self.db.catalog.latest(), self.database)?.recording.is_none() {
+            return Err(refusal);
+        }
+        let slots = state::slots(&mut *reader(&*self.db.kv, None)).await?;
+        if slots.values().any(|slot| slot.database == self.database && slot.start.is_none()) { Err(refusal) } else { Ok(()) }
+    }
+
     /// What a publication has of the `written` tables, by OID.
     fn published_among(
         &self,
@@ -30,7 +35,7 @@ impl Session {
     /// Fails if a statement changes how a table is published whose rows the transaction has written. A table may still be published for the first time.
     pub(in crate::session) fn check_altered_publications(&self, before: &CatalogSnapshot, after: &CatalogSnapshot) -> Result<()> {
         let written = self.env.functions.statistics.monitor().written();
-        if written.is_empty() || !streams_versions(after, self.database)? {
+        if written.is_empty() || !markers::are_needed(after, self.database) {
             return Ok(());
         }
         let [committed, before, altered] =
@@ -56,7 +61,7 @@ impl Session {
     /// Fails if a TRUNCATE discards storage that the transaction has created and may have written, and a consumer needs those writes.
     pub(in crate::session) fn check_published_truncation(&self, before: &CatalogSnapshot, after: &CatalogSnapshot) -> Result<()> {
         let written = self.env.functions.statistics.monitor().written();
-        if written.is_empty() || !streams_versions(after, self.database)? {
+        if written.is_empty() || !markers::are_needed(after, self.database) {
             return Ok(());
         }
         let committed = self.db.catalog.latest();
@@ -80,7 +85,7 @@ impl Session {
 
     /// Fails if the transaction has written rows that ATTACH or DETACH PARTITION has brought under another row filter.
     fn check_filtered_partitions(&self, before: &CatalogSnapshot, after: &CatalogSnapshot, written: &FxHashSet<Oid>) -> Result<()> {
-        if written.is_empty() || !streams_versions(after, self.database)? {
+        if written.is_empty() || !markers::are_needed(after, self.database) {
             return Ok(());
         }
         let former_holder = |id: Oid| before.relations.get(&id).map(|old| old.partition.as_ref().map_or(id, |of| of.table));
@@ -107,7 +112,7 @@ impl Session {
         let mut written = self.env.functions.statistics.monitor().written();
         self.check_filtered_partitions(&before, after, &written)?;
         written.retain(|id| storage(&before, id).zip(storage(after, id)).is_some_and(|(old, new)| old != new));
-        if written.is_empty() || !streams_versions(after, self.database)? {
+        if written.is_empty() || !markers::are_needed(after, self.database) {
             return Ok(());
         }
         for publication in Definitions::in_database(after, self.database)?.publications.iter().filter(|of| !of.operations.truncate) {
