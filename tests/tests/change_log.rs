@@ -134,3 +134,23 @@ fn an_insert_that_waits_for_a_large_transaction_stops_no_stream() -> Result<()> 
     assert_eq!(consume(at, &["--publication", "p"])?, "insert t {id:1,n:null,v:null}, insert t {id:10,n:null,v:null}");
     Ok(())
 }
+
+#[test]
+fn the_same_command_gets_the_last_changes_of_a_dropped_table() -> Result<()> {
+    let node = Meridian::start()?;
+    let at = At(node.port);
+    at.run("CREATE TABLE t (id int) PARTITION BY LIST (id); CREATE TABLE part PARTITION OF t DEFAULT")?;
+    ensure!(consume(at, &["--publication", "missing"]).is_err() && at.ask("TABLE pg_replication_slots")?.is_empty());
+    consume(at, &["--table", "public.t"])?;
+    at.run("INSERT INTO t VALUES (1); DROP TABLE t")?;
+    ensure!(consume(at, &["--table", "missing"]).is_err_and(|error| error.to_string().contains("does not exist")));
+    assert_eq!(consume(at, &["--table", "public.t"])?, "insert t {id:1}");
+    Ok(())
+}
+
+#[test]
+fn a_published_table_cannot_become_unlogged() -> Result<()> {
+    let node = Meridian::start()?;
+    assert_eq!(At(node.port).ask("CREATE TABLE t (); CREATE PUBLICATION p FOR TABLE t; ALTER TABLE t SET UNLOGGED")?, "55000");
+    Ok(())
+}

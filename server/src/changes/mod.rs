@@ -111,11 +111,12 @@ impl Consumer {
         let mut client = ReplicationClient::connect(gateway, "meridian changes").await?;
         client.query(SETTINGS).await?;
         let ChangesOptions { slot, publication, table, from, until, .. } = &self.options;
+        let records_tables = publication.is_empty() && knows_change_log(&mut client).await?;
         if !self.has_started {
-            self.wants_roots = check_tables(&mut client, table, publication).await?;
+            check_publications(&mut client, publication).await?;
+            self.wants_roots = check_tables(&mut client, table, publication, slot.as_deref().filter(|_| records_tables)).await?;
             check_position(&mut client, slot.as_deref(), *from).await?;
         }
-        let records_tables = publication.is_empty() && knows_change_log(&mut client).await?;
         let recorded = if records_tables { format!(", tables '{}'", name_list(table)) } else { String::new() };
         // With --from, a new slot would begin later than asked.
         if let Some(slot) = slot.as_ref().filter(|_| !self.has_started && from.is_none()) {
@@ -200,14 +201,29 @@ impl Consumer {
     }
 }
 
+/// The server checks them too, but only after the slot has been created.
+async fn check_publications(client: &mut ReplicationClient, names: &[String]) -> Result<()> {
+    for name in names {
+        let found = client.query(&format!("SELECT 1 FROM pg_publication WHERE pubname = {}", quote_literal(name))).await?;
+        ensure!(!found.is_empty(), "publication \"{name}\" does not exist");
+    }
+    Ok(())
+}
+
 /// Refuses a table under whose name no change would ever come. Returns whether one of them is partitioned.
-async fn check_tables(client: &mut ReplicationClient, tables: &[String], publications: &[String]) -> Result<bool> {
+/// A table that `slot` records may have been dropped, and its last changes still come.
+async fn check_tables(client: &mut ReplicationClient, tables: &[String], publications: &[String], slot: Option<&str>) -> Result<bool> {
     let (mut partitioned, mut partition) = (None, None);
     for table in tables {
         let is_named = |schema: &str, name: &str| format!("{} IN ({name}::text, {schema} || '.' || {name})", quote_literal(table));
         let relations = "pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relkind IN ('r', 'p')";
         let found =
             client.query(&format!("SELECT relkind = 'p', relispartition FROM {relations} AND {}", is_named("nspname", "relname"))).await?;
+        if let Some(slot) = slot.filter(|_| found.is_empty())
+            && client.query(&format!("IS_RECORDED {} {}", quote(slot), quote(table))).await?.concat() == [Some("true".to_owned())]
+        {
+            continue;
+        }
         ensure!(!found.is_empty(), "table \"{table}\" does not exist");
         let any = |column: usize| found.iter().any(|row| row.get(column).is_some_and(|value| value.as_deref() == Some("t")));
         (partitioned, partition) = (partitioned.or(any(0).then_some(table)), partition.or(any(1).then_some(table)));

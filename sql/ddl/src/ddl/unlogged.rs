@@ -1,8 +1,9 @@
 //! PostgreSQL's rules for unlogged tables. `UNLOGGED` has no effect here, so they apply only at release 18: earlier
-//! releases of Meridian accepted these statements.
+//! releases of Meridian accepted these statements. The rule for published tables always applies, because their changes would be lost.
 
 use super::DdlRun;
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
+use crate::catalog::replication::Definitions;
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::release::Release;
 
@@ -18,6 +19,13 @@ impl DdlRun<'_> {
     /// Refuses `SET [UN]LOGGED` of a partitioned table, and where a logged table would refer to an unlogged one.
     pub(super) fn may_set_logged(&self, id: Oid, logged: bool) -> Result<()> {
         let relation = self.current(id)?;
+        if !logged && Definitions::in_database(self.catalog(), relation.database)?.publications.iter().any(|of| of.tables.contains_key(&id))
+        {
+            let message = format!("cannot change table \"{}\" to unlogged because it is part of a publication", relation.name);
+            return Err(
+                SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message).detail("Unlogged relations cannot be replicated.")
+            );
+        }
         let Some(table) = relation.table().filter(|_| Release::is_18()) else { return Ok(()) };
         let (name, word) = (&relation.name, if logged { "logged" } else { "unlogged" });
         if relation.partitioned.is_some() {

@@ -123,6 +123,11 @@ impl Session {
                 send_row(["position"], [other.map_or(Datum::Null, |other| text(Lsn(other).to_string()))], sink).await?;
                 "TRANSLATE_POSITION"
             }
+            Command::IsRecorded { slot, table } => {
+                let slots = recorded_tables::present_definitions(&self.db, self.database).await?.recording.unwrap_or_default();
+                send_row(["recorded"], [text(slots.get(&slot).is_some_and(|names| names.contains(&table)).to_string())], sink).await?;
+                "IS_RECORDED"
+            }
             Command::CreateSlot { name, is_temporary, plugin, options } => {
                 slots::check_plugin(&plugin)?;
                 let (at, position) = self.create_slot(&name, is_temporary, &options).await?;

@@ -11,6 +11,11 @@ pub(super) enum Command {
     IdentifySystem,
     /// Our own: returns the timestamp for an LSN, or the LSN for a timestamp.
     TranslatePosition(Lsn),
+    /// Our own: whether writers record a table of this name for a slot.
+    IsRecorded {
+        slot: String,
+        table: String,
+    },
     CreateSlot {
         name: String,
         is_temporary: bool,
@@ -99,6 +104,8 @@ pub(super) fn parse(text: &str) -> Result<Option<Command>> {
         Command::IdentifySystem
     } else if tokens.accept("translate_position") {
         Command::TranslatePosition(tokens.next()?.parse()?)
+    } else if tokens.accept("is_recorded") {
+        Command::IsRecorded { slot: tokens.next()?, table: tokens.next()? }
     } else if tokens.accept("create_replication_slot") {
         let (name, is_temporary) = (tokens.next()?, tokens.accept("temporary"));
         tokens.expect_logical()?;

@@ -34,10 +34,14 @@ struct Table {
 }
 
 impl Table {
-    fn of(header: &[u8], selection: &Selection) -> Result<Option<Self>> {
+    fn of(header: &[u8], output: &Output) -> Result<Option<Self>> {
         let TableHeader { columns: recorded, shapes, mut memberships } = format::decode(header)?;
-        memberships.retain(|membership| match (&membership.audience, selection) {
+        memberships.retain(|membership| match (&membership.audience, &output.selection) {
             (Audience::Publication(name), Selection::Publications(names)) => names.contains(name),
+            // The consumer cannot know that a table which has been dropped was partitioned.
+            (Audience::AllRoots, Selection::AllTables) => shapes.get(membership.shape).is_some_and(|root| {
+                output.tables.contains(&root.name) || output.tables.contains(&format!("{}.{}", root.schema, root.name))
+            }),
             both => matches!(both, (Audience::AllTables, Selection::AllTables) | (Audience::AllRoots, Selection::AllRoots)),
         });
         let selected = || memberships.iter().filter_map(|membership| Some((membership.shape, shapes.get(membership.shape)?)));
@@ -103,7 +107,7 @@ impl Decoder {
         if self.tables.len() >= HEADERS_MAX {
             self.tables.clear();
         }
-        let table = Table::of(&header, &self.output.selection)?.map(Arc::new);
+        let table = Table::of(&header, &self.output)?.map(Arc::new);
         self.tables.insert(header, table.clone());
         Ok(table)
     }
