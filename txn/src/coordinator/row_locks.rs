@@ -155,6 +155,11 @@ impl Txn {
 
     /// See `KvTxn::unlock_since`.
     pub(super) async fn undo_locks(&mut self, savepoint: Savepoint) {
+        // A spill that is under way needs the locks of its rows. Its failure ends the transaction, whose next call reports it.
+        let must_wait = !self.lock_log.is_empty() && self.spilled().is_some_and(|spilled| spilled.is_spilling);
+        if must_wait && Box::pin(self.land_portions(0)).await.is_err() {
+            return;
+        }
         let undone = self.lock_log.split_off(self.lock_log.partition_point(|(position, _)| *position < savepoint.0));
         let (by_span, strict) = (self.gateway.router.all_know(LOCK_CHECKS), self.strict());
         let (mut keys, mut spans) = (BTreeSet::new(), Vec::new());

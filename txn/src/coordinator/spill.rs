@@ -75,7 +75,7 @@ pub(super) struct Spilled {
     /// The savepoint and the sequence number of each rollback, in order.
     undone: Vec<(u64, u64)>,
     /// A spill of the buffer may be on its way, and not only portions of a load.
-    is_spilling: bool,
+    pub is_spilling: bool,
 }
 
 /// The sizes of the buffer and of the set of locks that were left after the last spill.
