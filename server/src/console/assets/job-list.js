@@ -12,7 +12,7 @@ const ERRORS_SHOWN_MAX = 10;
 const ACTIVE = ["pending", "running", "failing"];
 const PAUSED = ["paused", "pause-requested"];
 /** The server refuses to cancel these. */
-const PERMANENT = ["SUBSCRIPTION", "BACKUP ARCHIVE", "DROPPED DATA", "MIGRATION"];
+const PERMANENT = ["SUBSCRIPTION", "CHANGE LOG", "BACKUP ARCHIVE", "DROPPED DATA", "MIGRATION"];
 
 /**
  * @param {Row[]} jobs
