@@ -95,6 +95,10 @@ fn lineage(catalog: &CatalogSnapshot, id: Oid) -> impl Iterator<Item = &Arc<Rela
     std::iter::successors(catalog.relations.get(&id), |below| catalog.relations.get(&below.partition.as_ref()?.parent))
 }
 
+fn includes(publication: &Publication, relation: &RelationDescriptor) -> bool {
+    publication.has_all_tables || publication.schemas.contains(&relation.schema) || publication.tables.contains_key(&relation.id)
+}
+
 /// How many of the relations above a partition are in `relations`, counted without a gap.
 pub(super) fn levels_within(catalog: &CatalogSnapshot, id: Oid, relations: &std::collections::BTreeSet<Oid>) -> usize {
     lineage(catalog, id).skip(1).take_while(|above| relations.contains(&above.id)).count()
@@ -110,7 +114,7 @@ impl Recorder {
             needs_old_values |= relation.replica_identity != ReplicaIdentity::Default;
             for publication in &definitions.publications {
                 let listed = publication.tables.get(&relation.id);
-                is_published |= publication.has_all_tables || publication.schemas.contains(&relation.schema) || listed.is_some();
+                is_published |= includes(publication, relation);
                 let lacks_key = |list: &Vec<u32>| table.primary.declared().iter().any(|key| !list.contains(&key.column));
                 needs_old_values |= publication.row_filters.contains_key(&relation.id) || listed.into_iter().flatten().any(lacks_key);
             }
@@ -128,9 +132,11 @@ impl Recorder {
     /// `None`: no consumer gets this table or partition.
     pub(super) fn leaf(&self, catalog: &CatalogSnapshot, id: Oid) -> Result<Option<Leaf>> {
         let Some(stored) = self.holder.table() else { return Ok(None) };
-        let publications = self.definitions.publications.iter().map(|one| (Audience::Publication(one.name.clone()), one));
+        let lineage: Vec<_> = lineage(catalog, id).collect();
+        let publications = self.definitions.publications.iter().filter(|one| lineage.iter().any(|relation| includes(one, relation)));
+        let publications = publications.map(|one| (Audience::Publication(one.name.clone()), one));
         let mut slots = self.definitions.recording.iter().flat_map(|slots| slots.values());
-        let is_of_slot = slots.any(|names| lineage(catalog, id).any(|relation| is_named(names, catalog, relation)));
+        let is_of_slot = slots.any(|names| lineage.iter().any(|relation| is_named(names, catalog, relation)));
         let [mut tables, mut roots] = [(); 2].map(|()| Publication::default());
         (tables.has_all_tables, roots.has_all_tables, roots.is_via_root) = (is_of_slot, is_of_slot, true);
         let mut leaf = Leaf::default();
