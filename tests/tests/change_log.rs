@@ -71,7 +71,7 @@ fn a_slot_without_a_publication_records_its_tables() -> Result<()> {
     assert_eq!(consume(at, &["--table", "outbox"])?, "");
     at.run("INSERT INTO outbox VALUES (2), (1); INSERT INTO other VALUES (3); DELETE FROM outbox WHERE id = 2")?;
     assert_eq!(consume(at, &["--table", "outbox"])?, "insert outbox {id:2}, insert outbox {id:1}, delete outbox null");
-    // Nobody has recorded this row.
+    // The slot does not list this table yet, so the writer records no change.
     at.run("INSERT INTO other VALUES (4)")?;
     assert_eq!(consume(at, &[])?, "insert other {id:4}");
     Ok(())

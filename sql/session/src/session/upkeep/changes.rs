@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   statement ends ──▶ this gateway's count ──every autovacuum_naptime──▶ CATALOG ‖ 'c' ‖ be32 oid → all gateways' count
-//!                                                                          └ enough: whoever brought it there sets it to 0 and submits a job
+//!                                                                          └ the gateway that reaches the threshold resets it and submits a job
 //! ```
 //! Counts that a crash takes along are made up for by later ones. What is enough PostgreSQL says:
 //! `autovacuum_analyze_threshold` rows and `autovacuum_analyze_scale_factor` of those that there are, as ALTER SYSTEM, ALTER DATABASE or the table's own parameters have them.
