@@ -84,7 +84,7 @@ async fn answer(client: &mut Client, statement: &str) -> Result<Rows, String> {
 }
 
 /// `afterwards` runs on the co-located tables before they are compared.
-fn answers_as_ordinary_tables(key: &'static str, with: &'static str, afterwards: &'static str) {
+pub fn answers_as_ordinary_tables(key: &'static str, with: &'static str, afterwards: &'static str) {
     simulated(async move {
         let gateways = Gateways::start(1).await;
         let (mut ordinary, mut colocated) = (create(&gateways, "a", key, "").await, create(&gateways, "b", key, with).await);

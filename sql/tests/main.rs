@@ -26,6 +26,7 @@ mod row_goals;
 mod row_races;
 mod row_ttl;
 mod schema_changes;
+mod sharding;
 mod spread;
 mod table_locks;
 mod transaction_snapshots;

@@ -2,7 +2,7 @@
 
 from random import Random
 
-from . import definitions
+from . import definitions, sharding
 from .migrations import migration
 from .queries import ordered_rows, query
 from .rows import visible_columns
@@ -29,6 +29,8 @@ def generate(seed: int) -> Script:
     queries = [step for step in work if step.for_meridian.startswith("SELECT")]
     work += rng.sample(queries, min(3, len(queries)))
     work += [Step(f"SELECT a.tableoid::regclass, {visible_columns(table, 'a')} FROM {table.name} a") for table in tables]
+    for table in tables if seed >= sharding.FIRST_SEED else []:
+        setup = sharding.shard(rng, table, setup, work)
     return Script(seed, setup, work)
 
 

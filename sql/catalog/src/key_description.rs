@@ -6,6 +6,7 @@ use crate::catalog::colocation::ordinary_key;
 use crate::catalog::descriptor::{IndexDescriptor, PARTITION_NUMBER, RelationDescriptor, TableDescriptor};
 use crate::catalog::keys::guard_index;
 use crate::catalog::partition::{holder, index_name};
+use crate::catalog::sharding::{SHARD_BYTES, Shards};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::deparse::column_text;
 use crate::error::{SqlError, SqlState};
@@ -40,7 +41,7 @@ pub fn describe_key<'c>(catalog: &'c CatalogSnapshot, key: &[u8]) -> Option<Desc
     // The keys of an inverted index are terms, which say little.
     let index = table.all_indexes().find(|i| i.id == index && !i.inverted)?;
     let (mut columns, mut values) = (Vec::new(), Vec::new());
-    let mut input = &rest[8..];
+    let mut input = rest.get(8 + Shards::of(index).map_or(0, |_| SHARD_BYTES)..)?;
     for (at, part) in index.stored_keys().iter().enumerate() {
         // The guard of an exclusion constraint ends behind what must be equal.
         if input.is_empty() && index.exclusion.is_some() && !columns.is_empty() {

@@ -39,6 +39,8 @@ pub struct CatalogChanges {
     garbage: Vec<Garbage>,
     /// The buckets of the changed tables that are or were co-located, by storage id, for notes about their garbage.
     buckets: BTreeMap<Oid, Buckets>,
+    /// Where the shards of new indexes begin.
+    boundaries: BTreeSet<Key>,
     /// Names given (to whom) and taken since the last flush.
     names: BTreeMap<(Kind, Oid, String), Option<Oid>>,
     /// What was changed was like this before.
@@ -70,6 +72,7 @@ impl CatalogChanges {
             deletes: vec![],
             garbage: vec![],
             buckets: BTreeMap::new(),
+            boundaries: BTreeSet::new(),
             names: BTreeMap::new(),
             relied: Vector::new(),
             touched: BTreeSet::new(),
@@ -206,6 +209,9 @@ impl CatalogChanges {
         if kind == Kind::Relation {
             let tables = [&then, &self.snapshot].map(|snapshot| snapshot.relations.get(&oid).and_then(|relation| relation.table()));
             self.buckets.extend(tables.into_iter().flatten().filter_map(|table| Some((table.storage_id, Buckets::of(&table.primary)?))));
+            let [old, new] = tables.map(|table| table.into_iter().flat_map(super::sharding::range_boundaries).collect::<BTreeSet<Key>>());
+            old.difference(&new).for_each(|gone| _ = self.boundaries.remove(gone));
+            self.boundaries.extend(new.difference(&old).cloned());
         }
         let after = self.snapshot.names_of(kind, oid);
         for (within, name) in after.difference(&before) {
@@ -446,6 +452,9 @@ impl CatalogChanges {
             txn.delete(key)?;
         }
         self.placing.flush(&self.snapshot, &self.garbage, txn).await?;
+        for (key, value) in std::mem::take(&mut self.boundaries).iter().map(super::sharding::boundary_row) {
+            txn.put(key, value, Expect::AsRead)?;
+        }
         for garbage in std::mem::take(&mut self.garbage) {
             txn.put(garbage_key(garbage), Buckets::encode(self.buckets.get(&garbage.storage).copied()), Expect::AsRead)?;
         }

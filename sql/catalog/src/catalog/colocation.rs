@@ -4,7 +4,7 @@
 //!   BUCKET_PREFIX ‖ be32 database ‖ be16 region ‖ be16 bucket ‖ the key as an ordinary index has it
 //! ```
 //! The bucket follows from the first declared key column. The region is 0 unless the table is `REGIONAL BY ROW`. So one value of that column has one span in
-//! an index, and any wider read has one span in each bucket, without an order across them.
+//! an index, and any wider read has one span in each bucket.
 //!
 //! A table asks for this with the storage parameter [`COLUMN_OPTION`]. Its primary index is in buckets then, and so is each plain index that begins with the same
 //! column. Other indexes stay at their ordinary place. An index keeps its [`Buckets`] for as long as it keeps its entries.
@@ -112,14 +112,19 @@ impl Buckets {
             _ => {
                 let mut key = Vec::new();
                 value::encode_key(datum, ty, false, false, &mut key)?;
-                mix(key.iter().fold(0xcbf2_9ce4_8422_2325, |hash: u64, byte| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3)))
+                hash_bytes(&key)
             }
         };
         Ok((number % count) as u16)
     }
 }
 
-/// The finalizer of SplitMix64. With FNV-1a it is a hash that no update of a library can change.
+/// FNV-1a with a finalizer: a hash that no update of a library can change.
+pub(super) fn hash_bytes(bytes: &[u8]) -> u64 {
+    mix(bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash: u64, byte| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3)))
+}
+
+/// The finalizer of SplitMix64.
 fn mix(mut bits: u64) -> u64 {
     bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);

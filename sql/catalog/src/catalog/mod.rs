@@ -80,6 +80,7 @@ pub mod replication;
 pub mod restore_pauses;
 pub mod routine;
 pub mod row_ttl;
+pub mod sharding;
 pub mod snapshot;
 pub mod sort_keys;
 pub mod statement_views;

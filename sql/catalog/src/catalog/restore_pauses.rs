@@ -10,6 +10,7 @@ use super::backup::CatalogImage;
 use super::descriptor::{Oid, RelationDescriptor};
 use super::keys::index_prefix;
 use super::row_ttl::{self, RowTtl};
+use super::sharding::{SHARD_BYTES, Shards};
 use super::snapshot::CatalogSnapshot;
 use super::store::Descriptor;
 use crate::error::Result;
@@ -43,6 +44,8 @@ pub struct CronTable {
     pub rows: Span,
     /// The id of the column `active`.
     active: u32,
+    /// Where a key has the id of its job.
+    id_offset: usize,
 }
 
 impl CronTable {
@@ -51,7 +54,8 @@ impl CronTable {
         let of_database = |database: &Oid| {
             let table = pg_cron::relation(catalog, *database, "job")?.table()?;
             let active = table.columns.iter().find(|column| column.name == "active")?.id;
-            Some(CronTable { database: *database, rows: Span::prefix(index_prefix(table.storage_id, table.primary.id)), active })
+            let id_offset = INDEX_PREFIX_BYTES + Shards::of(&table.primary).map_or(0, |_| SHARD_BYTES);
+            Some(CronTable { database: *database, rows: Span::prefix(index_prefix(table.storage_id, table.primary.id)), active, id_offset })
         };
         catalog.databases.keys().filter_map(of_database).collect()
     }
@@ -61,7 +65,7 @@ impl CronTable {
         if RowReader::new(row).find(self.active)? != Some(ColumnValue::Bool(true)) {
             return Ok(None);
         }
-        Ok(key.get(INDEX_PREFIX_BYTES..).and_then(|id| read_int(id, Order::Ascending).ok()).map(|(id, _)| id))
+        Ok(key.get(self.id_offset..).and_then(|id| read_int(id, Order::Ascending).ok()).map(|(id, _)| id))
     }
 
     /// The same row, not active.

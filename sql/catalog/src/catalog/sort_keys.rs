@@ -28,7 +28,7 @@ pub const SINCE: Version = Version::GATEWAY_LEASES;
 
 /// The cluster version from which an index can have folded keys.
 pub const FOLDED_SINCE: Version = Version::SPILLED_WRITES;
-/// Stands before the locale of a folded key in [`SortKeys::locales`]. So that locale equals none that orders rows.
+/// Stands before the locale of a folded key in [`SortKeys::locales`]. So that locale differs from the deterministic one.
 pub const FOLDED: char = '=';
 
 /// The sort keys in the entries of an index.

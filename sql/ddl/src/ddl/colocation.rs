@@ -11,6 +11,7 @@ use super::names::quote;
 use crate::catalog::colocation::{Buckets, COLUMN_OPTION, COUNT_DEFAULT, COUNT_OPTION, SINCE, is_hidden, supports};
 use crate::catalog::descriptor::*;
 use crate::catalog::locality::TableLocality;
+use crate::catalog::sharding::Shards;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::quote_literal;
@@ -210,7 +211,8 @@ fn lead_with(table: &mut TableDescriptor, column: Option<u32>) {
 
 /// Whether an index is a plain one that begins with `column`, in the order of its bytes.
 fn fits(index: &IndexDescriptor, column: Option<u32>) -> bool {
-    let is_plain = index.method.is_none() && !index.inverted && index.exclusion.is_none() && index.deferrable.is_none();
+    let is_plain =
+        index.method.is_none() && !index.inverted && index.exclusion.is_none() && index.deferrable.is_none() && Shards::of(index).is_none();
     let first = index.keys.len() - index.declared().len();
     is_plain && index.declared().first().is_some_and(|key| Some(key.column) == column) && index.locale_of_key(first).is_none()
 }

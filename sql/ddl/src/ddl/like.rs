@@ -157,6 +157,7 @@ impl DdlRun<'_> {
             nulls_not_distinct: index.nulls_not_distinct,
             columns: index.keys.iter().map(|k| name(k.column)).collect(),
             include: index.included().map(name).collect(),
+            with: super::sharding::parameters_of(index),
             ..KeyDefinition::default()
         };
         let deferrable = index.deferrable;

@@ -22,6 +22,7 @@
 //!   reindex      REINDEX
 //!   sort_keys    which keys of a new index are in the order of a collation
 //!   colocation   which tables and indexes lie in buckets
+//!   sharding     which indexes may be hash-sharded
 //!   view         views, and refreshing materialized ones
 //!   extension    the extensions that are built in
 //!   sequence     sequences, serial, identity
@@ -80,6 +81,7 @@ pub(crate) mod rights;
 mod routine;
 pub(crate) mod row_ttl;
 mod sequence;
+mod sharding;
 mod sort_keys;
 mod statistics;
 mod storage;
@@ -319,6 +321,7 @@ impl DdlRun<'_> {
         self.templates_must_stay_empty(ddl, &before)?;
         self.pin_sort_keys(&before);
         self.collations_must_fit(&before)?;
+        self.shards_must_fit(&before)?;
         self.assign_buckets(&before)?;
         Ok(tag)
     }

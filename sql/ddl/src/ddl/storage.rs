@@ -1,4 +1,4 @@
-//! `WITH (…)` of tables and indexes. But for those of ANALYZE, co-location, regions, row TTL and vector indexes, the parameters advise a storage engine that is not ours: they are kept for who dumps the schema, if PostgreSQL would
+//! `WITH (…)` of tables and indexes. But for those of ANALYZE, co-location, sharding, regions, row TTL and vector indexes, the parameters advise a storage engine that is not ours: they are kept for who dumps the schema, if PostgreSQL would
 //! take them.
 
 use super::{DdlRun, colocation};
@@ -6,7 +6,7 @@ use crate::analyze_options::OF_ANALYZE;
 use crate::catalog::colocation::{COLUMN_OPTION, COUNT_MAX, COUNT_OPTION};
 use crate::catalog::descriptor::StorageOption;
 use crate::catalog::locality::{parameters, region_key, regional_sequence};
-use crate::catalog::row_ttl;
+use crate::catalog::{row_ttl, sharding};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::Parameter;
 
@@ -71,7 +71,15 @@ const COLUMN: [&str; 2] = ["n_distinct", "n_distinct_inherited"];
 
 /// Parameters of indexes, by access method.
 const INDEX: &[(&str, &[(&str, Values)])] = &[
-    ("btree", &[("fillfactor", FILL), ("deduplicate_items", Flag), ("vacuum_cleanup_index_scale_factor", Real(0.0, 1e10))]),
+    (
+        "btree",
+        &[
+            (sharding::PARAMETER, Whole(2, sharding::COUNT_MAX as i64)),
+            ("fillfactor", FILL),
+            ("deduplicate_items", Flag),
+            ("vacuum_cleanup_index_scale_factor", Real(0.0, 1e10)),
+        ],
+    ),
     ("hash", &[("fillfactor", FILL)]),
     ("gist", &[("fillfactor", FILL), ("buffering", Words(&["on", "off", "auto"]))]),
     ("spgist", &[("fillfactor", FILL)]),
@@ -100,6 +108,7 @@ fn check(name: &str, value: &str, may: &Values) -> Result<()> {
     };
     match (may, value.parse::<f64>()) {
         (Whole(..), Err(_)) => unreadable("integer"),
+        (Whole(..), Ok(n)) if n.is_nan() => unreadable("integer"),
         (Real(..), Err(_)) => unreadable("floating point"),
         (Whole(low, high), Ok(n)) if n.round() < *low as f64 || n.round() > *high as f64 => outside(low.to_string(), high.to_string()),
         (Real(low, high), Ok(n)) if !(*low..=*high).contains(&n) => outside(format!("{low:.6}"), format!("{high:.6}")),
@@ -169,7 +178,7 @@ impl DdlRun<'_> {
         let has_effect = |name: &str| {
             OF_ANALYZE.contains(&name)
                 || parameters::OF_ROWS.contains(&name)
-                || matches!(name, "lists" | "m" | "ef_construction")
+                || matches!(name, sharding::PARAMETER | "lists" | "m" | "ef_construction")
                 || colocation::is_parameter(name)
                 || row_ttl::is_parameter(name)
         };

@@ -400,6 +400,15 @@ impl ExecContext<'_> {
         Ok(pages)
     }
 
+    /// [`Self::scan_many`] for single rows whose large values the caller loads later, with [`Self::complete_rows`].
+    pub(in crate::exec) async fn scan_many_stored(&mut self, scans: Vec<Scan>) -> Result<Vec<Page>> {
+        let outcome = self.cancel.run(reading(self.functions.monitor(), self.txn.scan_many(scans.clone()))).await?;
+        match outcome {
+            Err(error) if super::program::deferred::failed_row(&error).is_some() => self.complete_pages(scans, None).boxed().await,
+            outcome => self.outcome(outcome),
+        }
+    }
+
     /// Puts large values into the pages of scans. `None`: a program has failed on a reference, so each scan is read again by itself.
     async fn complete_pages(&mut self, scans: Vec<Scan>, read: Option<Vec<Page>>) -> Result<Vec<Page>> {
         let (mut read, mut pages) = (read.into_iter().flatten(), Vec::with_capacity(scans.len()));

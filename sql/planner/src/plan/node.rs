@@ -267,6 +267,19 @@ pub enum Extent {
     Under,
 }
 
+impl Extent {
+    /// All rows of a scan over several buckets, in the order of the index. It is [`Extent::Best`] without a count, since the variants are frozen.
+    pub(crate) fn merged_buckets() -> Extent {
+        let most = Expr::Const { value: Datum::Null, ty: DataType::VOID };
+        Extent::Best(Box::new(FirstRows { keys: Vec::new(), most, in_order: true }))
+    }
+
+    /// Whether the scan must merge its buckets into the order of the index. A `LockRows` above takes the locks of such a scan.
+    pub fn merges_buckets(&self) -> bool {
+        matches!(self, Extent::Best(best) if best.most.ty() == DataType::VOID)
+    }
+}
+
 /// The first rows of a look-up.
 #[derive(Clone, Debug)]
 pub struct FirstRows {

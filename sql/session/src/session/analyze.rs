@@ -17,6 +17,7 @@ use crate::catalog::constraint::{Constraint, constraints};
 use crate::catalog::descriptor::{IndexDescriptor, Oid, RelationDescriptor, TableDescriptor};
 use crate::catalog::keys;
 use crate::catalog::pinned;
+use crate::catalog::sharding::Shards;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::trigger::Trigger;
 use crate::catalog::types::references;
@@ -518,6 +519,7 @@ impl Session {
         let cx = analyzer.context(&catalog, &lookup);
         // What a table is divided into lies one behind the other in each index.
         let prefixes: Vec<Vec<u8>> = match table.divided() {
+            None if let Some(shards) = Shards::of(index) => shards.prefixes(keys::index_prefix(descriptor.storage_id, index.id)).collect(),
             None => vec![keys::index_prefix(descriptor.storage_id, index.id)],
             Some(all) => all.leaves().iter().map(|(number, _)| keys::partition_prefix(descriptor.storage_id, index.id, *number)).collect(),
         };

@@ -10,10 +10,12 @@ use super::Session;
 use super::api::{Field, ResultSink};
 use super::hot_statements::Seen;
 use super::show::{field, text};
-use crate::catalog::colocation::table_spans;
+use crate::catalog::colocation::{Buckets, table_spans};
+use crate::catalog::sharding::{self, Shards};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::Result;
-use crate::exec::dml::describe::describe_key;
+use crate::exec::dml::describe::{DescribedKey, describe_key};
+use crate::functions::quote_ident;
 use crate::rights::check::refused;
 use crate::types::{DataType, Datum};
 
@@ -59,7 +61,7 @@ impl Session {
                 maybe(place.index),
                 maybe(load.map(str::to_owned)),
                 maybe(place.key),
-                maybe(hint.map(str::to_owned)),
+                maybe(sharding_hint(&catalog, range.shape.as_ref()).or(hint.map(str::to_owned))),
                 maybe(seen.about(&tables_in(&catalog, &busiest)).map(str::to_owned)),
             ];
             sink.rows(&row, self.io()).await?;
@@ -91,6 +93,23 @@ fn in_words(shape: Option<&LoadPattern>) -> (Option<&'static str>, Option<&'stat
             (Some("scans"), Some("Requests read a large part of the range: an index for their conditions lets them read less."))
         }
     }
+}
+
+/// The statement that spreads an ascending key, if its index can be sharded.
+fn sharding_hint(catalog: &CatalogSnapshot, shape: Option<&LoadPattern>) -> Option<String> {
+    let LoadPattern::Ascending(key) = shape? else { return None };
+    let DescribedKey { relation, index: name, .. } = describe_key(catalog, key)?;
+    let table = relation.table().filter(|_| relation.divided().is_none() && relation.materialized.is_none())?;
+    let index = table.all_indexes().find(|index| index.name == name)?;
+    let is_declared = index.id != table.primary.id || index.constraint.is_some();
+    let is_plain = index.method.is_none() && index.deferrable.is_none() && index.exclusion.is_none() && Buckets::of(index).is_none();
+    if Shards::of(index).is_some() {
+        return Some("The index is hash-sharded. Raise its bucket_count if the cluster has more nodes than the index has buckets.".into());
+    }
+    let (schema, name) = (quote_ident(&catalog.schemas.get(&relation.schema)?.name), quote_ident(name));
+    let statement = format!("ALTER INDEX {schema}.{name} SET ({} = 16)", sharding::PARAMETER);
+    (is_declared && is_plain)
+        .then(|| format!("One node takes all new rows. This statement rewrites the table and spreads them: {statement}"))
 }
 
 /// What a range is, in SQL's words.

@@ -15,6 +15,7 @@ use crate::catalog::colocation::index_spans;
 use crate::catalog::descriptor::{IndexDescriptor, Oid, PARTITION_NUMBER, RelationDescriptor, TableDescriptor};
 use crate::catalog::keys::{CATALOG_STORAGE, SEQUENCE_STORAGE, table_prefix};
 use crate::catalog::partition::holder;
+use crate::catalog::sharding::Shards;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::functions::{quote_ident, quote_literal};
 use crate::types::{DataType, Datum};
@@ -120,6 +121,11 @@ impl<'c> RangeNames<'c> {
         let Some(id) = take_id(key) else { return };
         let Some(index) = table.all_indexes().find(|index| index.id == id) else { return parts.push(id.to_string()) };
         parts.push(quote_ident(&index.name));
+        if Shards::of(index).is_some() {
+            let Some((shard, rest)) = key.split_first_chunk() else { return };
+            parts.push(format!("Bucket {}", u16::from_be_bytes(*shard)));
+            *key = rest;
+        }
         // The keys of an inverted index are terms, and not values of its columns.
         for (at, part) in index.stored_keys().iter().enumerate().filter(|_| !index.inverted) {
             let Some(column) = table.column(part.column).filter(|_| !key.is_empty()) else { return };

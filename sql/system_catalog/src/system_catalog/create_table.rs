@@ -6,6 +6,7 @@ use super::view::{Class, Constraint, View, constraints, shown_columns, shown_ind
 use crate::catalog::collation;
 use crate::catalog::descriptor::*;
 use crate::catalog::locality::{Zone, locality_words, zone_words};
+use crate::catalog::sharding::{self, Shards};
 use crate::functions::{quote_ident, quote_literal};
 use crate::types::{NO_TYPMOD, format_type, format_typed};
 
@@ -95,7 +96,9 @@ fn is_added_later(constraint: &Constraint<'_>, stored: &RelationDescriptor) -> b
 }
 
 fn constraint_clause(view: &View, table: &TableDescriptor, constraint: Constraint<'_>) -> String {
-    format!("CONSTRAINT {} {}", quote_ident(constraint.name()), constraint_definition(view, table, constraint, false))
+    let shards = if let Constraint::Key(_, index, _) = &constraint { Shards::of(index) } else { None };
+    let parameters = shards.map(|shards| format!(" WITH ({} = {})", sharding::PARAMETER, shards.count())).unwrap_or_default();
+    format!("CONSTRAINT {} {}{parameters}", quote_ident(constraint.name()), constraint_definition(view, table, constraint, false))
 }
 
 /// `table` and `columns` are as the system catalog shows them, without the hidden number of the partition or region.

@@ -183,7 +183,8 @@ function hotRanges(rows) {
     { title: "Requests/s", kind: "number", cell: (row) => number(row.requests_per_second) },
     { title: "", kind: "bar", cell: (row) => bar(row.requests_per_second, rows[0].requests_per_second) },
   ];
-  const advice = (/** @type {Row} */ row) => row.hint && row.statement && [html("pre", {}, row.statement), note(row.hint)];
+  const advice = (/** @type {Row} */ row) =>
+    row.hint && (row.statement ? [html("pre", {}, row.statement), note(row.hint)] : row.load === "ascending key" && [note(row.hint)]);
   return table(columns, rows.slice(0, 10), { empty: "No range is busy.", details: advice });
 }
 

@@ -111,7 +111,8 @@ impl DdlRun<'_> {
             // The primary key holds the rows: it takes the index's name and columns, and the index is not needed any more.
             let columns = index.keys.iter().filter_map(|k| table.column(k.column)).map(|c| c.name.clone()).collect();
             let include = index.include.iter().filter_map(|id| table.column(*id)).map(|c| c.name.clone()).collect();
-            let key = KeyDefinition { primary, columns, include, ..KeyDefinition::default() };
+            let key =
+                KeyDefinition { primary, columns, include, with: crate::ddl::sharding::parameters_of(&index), ..KeyDefinition::default() };
             if let RelationKind::Table(table) = &mut relation.kind {
                 table.indexes.retain(|i| i.id != index.id);
                 self.changes.discard_index(table.storage_id, index.id);

@@ -79,7 +79,7 @@ impl DdlRun<'_> {
         if relation.name != last {
             return match relation.partition {
                 Some(_) => self.alter_partition_index(id, &last, actions),
-                None => self.alter_index(id, &last, actions),
+                None => Box::pin(self.alter_index(id, &last, actions)).await,
             };
         }
         let actual = kind_word(&relation);
@@ -126,7 +126,7 @@ impl DdlRun<'_> {
         Ok(())
     }
 
-    fn alter_index(&mut self, table: Oid, name: &str, actions: &[AlterAction]) -> Result<()> {
+    async fn alter_index(&mut self, table: Oid, name: &str, actions: &[AlterAction]) -> Result<()> {
         for action in actions {
             let mut relation = self.current(table)?;
             let new_name = match action {
@@ -161,7 +161,7 @@ impl DdlRun<'_> {
                 }
                 _ => return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a table"))),
             }
-            self.changes.put_relation(relation);
+            self.store_altered_index(relation).await?;
         }
         Ok(())
     }

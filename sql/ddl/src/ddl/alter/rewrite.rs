@@ -38,6 +38,7 @@ impl DdlRun<'_> {
     pub(in crate::ddl) async fn fill_anew(&mut self, relation: RelationDescriptor, insert: &str) -> Result<()> {
         // Before the copy has another name.
         self.check_colocated(&relation)?;
+        self.check_sharded(&relation)?;
         let scratch = self.store.allocate_oid().await?;
         let table = relation.id;
         // A materialized view reads what its owner may.

@@ -37,6 +37,9 @@ impl DdlRun<'_> {
         })?;
         self.refuse_to_attach(&table, &parent, &child)?;
         crate::ddl::colocation::refuse(&child, "be a partition")?;
+        for index in child.table().into_iter().flat_map(|table| table.all_indexes()) {
+            crate::ddl::sharding::refuse_on_partition(&index.name, &index.options)?;
+        }
         let whole = if parent.id == table.id { as_declared(&table) } else { as_table(&parent, &table).unwrap_or_else(|| table.clone()) };
         let columns = fitting_columns(&whole, &child)?;
         if !self.catalog().forms.allows(COLUMN_ORDER) {

@@ -163,7 +163,9 @@ impl DdlRun<'_> {
                     let oid = *oid;
                     self.attach_index(id, oid, &name, other)?;
                 }
-                AlterAction::SetParameters(with) => _ = self.storage_options(with, Some("btree"))?,
+                AlterAction::SetParameters(with) => {
+                    crate::ddl::sharding::refuse_on_partition(&name, &self.storage_options(with, Some("btree"))?)?
+                }
                 AlterAction::ResetParameters(_) => {}
                 AlterAction::Harmless(advice) => self.no_effect(&advice.words),
                 _ => return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a table"))),

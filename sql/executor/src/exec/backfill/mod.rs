@@ -57,7 +57,7 @@ pub enum Chunk {
 /// Where all rows of a table are that is not co-located.
 pub fn table_span(table: &RelationDescriptor) -> Result<Span> {
     let descriptor = table_of(table)?;
-    Ok(Span::prefix(IndexLayout::new(descriptor, &descriptor.primary)?.prefix))
+    Ok(Span::prefix(IndexLayout::new(descriptor, &descriptor.primary)?.prefix_without_shard().to_vec()))
 }
 
 /// An index that is being filled.

@@ -42,7 +42,7 @@ impl TableWriter {
             return Ok(());
         }
         let primary = &self.layouts[0];
-        let mut partition = primary.prefix.clone();
+        let mut partition = primary.prefix_without_shard().to_vec();
         if let Some(number) = primary.keys.first().filter(|_| self.relation.partitioned.is_some()) {
             number.encode(&row[number.ordinal], &mut partition)?;
         }

@@ -14,6 +14,7 @@ use super::{FOREIGN_KEY_BATCH, ForeignKey, region_key, values_of};
 use crate::catalog::descriptor::{IndexDescriptor, IndexState, TableDescriptor};
 use crate::catalog::locality::TableLocality;
 use crate::catalog::partition::lineage;
+use crate::catalog::sharding::Shards;
 use crate::error::{Result, SqlError};
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::large_values::Unused;
@@ -56,8 +57,9 @@ async fn keys_referred_to(key: &ForeignKey, keys: &[Vec<Datum>], cx: &mut ExecCo
     let regions = region_key::regions_of_deleted(key, keys, cx)?;
     let keys = &equality.all_folded(columns, keys)?;
     let index = best_index(key, table, columns, &equality);
+    let has_one_span = |index: &IndexDescriptor| Shards::of(index).is_none() || index.keys.len() == columns.len();
     let mut found = match index {
-        Some((index, leading)) if leading == columns.len() && key.child.divided().is_none() => {
+        Some((index, leading)) if leading == columns.len() && has_one_span(index) && key.child.divided().is_none() => {
             let layout = IndexLayout::new(table, index)?;
             let mut wanted = Vec::with_capacity(keys.len());
             for (at, values) in keys.iter().enumerate() {
@@ -67,7 +69,7 @@ async fn keys_referred_to(key: &ForeignKey, keys: &[Vec<Datum>], cx: &mut ExecCo
                 wanted.push((Key::from(prefix), at));
             }
             wanted.sort_unstable();
-            by_prefix(&wanted, !layout.has_buckets(), cx).await?
+            by_prefix(&wanted, !layout.crosses_buckets(0), cx).await?
         }
         // Without an index all rows are read, whatever is asked for.
         _ => {

@@ -10,6 +10,8 @@
 //!
 //! A page ends early when its values take [`PAGE_BYTES`].
 
+use std::collections::VecDeque;
+
 use bytes::Bytes;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::row::has_references;
@@ -94,6 +96,28 @@ impl ExecContext<'_> {
             Some(program) => self.run_deferred_rows(&mut page, &scan, program).await?,
         }
         Ok(page)
+    }
+
+    /// Takes up to `most` of the stored `rows` of a scan without locks, as many as fit a page, and loads their values.
+    pub(in crate::exec) async fn complete_rows(
+        &mut self,
+        scan: &Scan,
+        rows: &mut VecDeque<(Key, Bytes)>,
+        most: usize,
+    ) -> Result<Vec<(Key, Bytes)>> {
+        let mut page = Page { rows: rows.drain(..most.min(rows.len())).collect(), ..Page::default() };
+        if !may_have_references(scan) || !is_incomplete(scan, Ok(&page), self) {
+            return Ok(page.rows);
+        }
+        let fit = match &scan.program {
+            None => self.rows_that_fit(page.rows.iter().map(|(key, row)| (key, Some(row.clone()))), &scan.columns)?,
+            Some(program) => {
+                let columns = GatewayRun::start(program)?.columns();
+                self.rows_that_fit(page.rows.iter().map(|(key, output)| (key, deferred_row(output))), &columns)?
+            }
+        };
+        page.rows.drain(fit..).rev().for_each(|row| rows.push_front(row));
+        Ok(self.complete_page(scan.clone(), Ok(page), false).await?.rows)
     }
 
     /// How many of the first rows fit a page with their values. `None` stands for a row without references.

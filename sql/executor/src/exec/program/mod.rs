@@ -124,7 +124,7 @@ impl ScanProgram {
             transaction_micros: cx.transaction_micros,
             statement_micros: cx.statement_micros,
         });
-        let is_limited = scan.limit.is_some() || matches!(scan.extent, Extent::Top(_));
+        let is_limited = scan.limit.is_some() || matches!(scan.extent, Extent::Top(_)) || scan.extent.merges_buckets();
         let packs = aggregate.is_none() && width > 0 && scan.lock.is_none() && !is_limited;
         Ok(Some(ScanProgram { reader, filter, aggregate, environment, width: width as u32, packs }))
     }

@@ -173,6 +173,8 @@ fn scan_locks(below: ScanLocks, input: &Plan, targets: &[LockTarget], cx: &ExecC
     };
     match below {
         ScanLocks::Never => false,
+        // It reads ahead in every bucket.
+        _ if matches!(&input.node, Node::Scan(scan) if scan.extent.merges_buckets()) => false,
         // Q2: it would find the rows of nested statements.
         _ if cx.state.reentry.is_possible && !(cx.state.reentry.is_draining && cx.state.routine_calls == 0) => false,
         // A locking scan would evaluate its conditions on the versions that this statement has written.

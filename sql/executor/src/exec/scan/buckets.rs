@@ -1,6 +1,6 @@
-//! The keys of co-located indexes ([`crate::catalog::colocation`]).
+//! The keys of co-located indexes ([`crate::catalog::colocation`]) and of hash-sharded ones ([`crate::catalog::sharding`]).
 //!
-//! The prefix of such a layout has room for a bucket. A key is built like any other, and [`IndexLayout::set_bucket`] then fills the bucket in.
+//! The prefix of such a layout has room for a bucket or a shard. A key is built like any other, and [`IndexLayout::set_bucket`] then fills the bucket in.
 
 use bytes::Bytes;
 use meridian_clock::controls::{self, Control};
@@ -9,15 +9,25 @@ use meridian_storage::key::INDEX_PREFIX_BYTES;
 
 use super::layout::IndexLayout;
 use crate::catalog::colocation::{AREA_PREFIX_BYTES, Buckets, ordinary_key};
+use crate::catalog::sharding::{SHARD_BYTES, Shards};
 use crate::error::{Result, SqlError};
 use crate::exec::value;
 use crate::types::DataType;
 
 impl IndexLayout {
-    /// Fills in the bucket of a key that has all columns up to the one that decides it. Leaves the keys of other indexes as they are.
+    /// Fills in the bucket of a key that has all columns up to the one that decides it, or the shard of one that has exactly the key columns.
+    /// Leaves the keys of other indexes as they are.
     #[inline]
     pub fn set_bucket(&self, key: &mut [u8]) -> Result<()> {
-        self.buckets.map_or(Ok(()), |buckets| self.write_bucket(buckets, key))
+        match (self.buckets, self.shards) {
+            (None, None) => Ok(()),
+            (Some(buckets), _) => self.write_bucket(buckets, key),
+            (None, Some(shards)) => {
+                let (shard, columns) = split_shard(key)?;
+                *shard = shards.of_key(columns).to_be_bytes();
+                Ok(())
+            }
+        }
     }
 
     fn write_bucket(&self, buckets: Buckets, key: &mut [u8]) -> Result<()> {
@@ -41,17 +51,22 @@ impl IndexLayout {
     }
 
     /// Whether the keys with the same first `columns` columns lie in several buckets.
-    pub(super) fn crosses_buckets(&self, columns: usize) -> bool {
+    pub(in crate::exec) fn crosses_buckets(&self, columns: usize) -> bool {
         self.buckets.is_some_and(|buckets| columns <= usize::from(buckets.regions > 0))
+            || self.shards.is_some() && columns != self.keys.len()
     }
 
     /// The same span in each bucket, ascending. `equal` is the beginning that all its keys share.
     pub(super) fn in_each_bucket(&self, span: Span, equal: &[u8]) -> Result<Vec<Span>> {
-        let Some(buckets) = self.buckets else { return Ok(vec![span]) };
-        let region = if equal.len() > self.prefix.len() { Some(self.region_of(buckets, equal)?.0) } else { None };
-        let (start, end) = (ordinary_key(&span.start), ordinary_key(&span.end));
-        let mut spans: Vec<Span> =
-            buckets.prefixes(region).map(|at| Span::new([&at[..], start].concat(), [&at[..], end].concat())).collect();
+        let mut spans = match (self.buckets, self.shards) {
+            (None, None) => return Ok(vec![span]),
+            (None, Some(shards)) => in_each_shard(&span, shards)?,
+            (Some(buckets), _) => {
+                let region = if equal.len() > self.prefix.len() { Some(self.region_of(buckets, equal)?.0) } else { None };
+                let (start, end) = (ordinary_key(&span.start), ordinary_key(&span.end));
+                buckets.prefixes(region).map(|at| Span::new([&at[..], start].concat(), [&at[..], end].concat())).collect()
+            }
+        };
         if controls::off(Control::AllBuckets) {
             spans.pop();
         }
@@ -67,7 +82,7 @@ impl IndexLayout {
 
     /// Whether a key is one of this index.
     pub fn has_key(&self, key: &[u8]) -> bool {
-        ordinary_key(key).starts_with(ordinary_key(&self.prefix))
+        ordinary_key(key).starts_with(ordinary_key(self.prefix_without_shard()))
     }
 
     /// Whether the index is co-located.
@@ -77,6 +92,26 @@ impl IndexLayout {
 
     /// The bytes that all keys of the index begin with. Those of a co-located one share them with other indexes.
     pub fn common_prefix(&self) -> &[u8] {
-        if self.has_buckets() { &self.prefix[..AREA_PREFIX_BYTES] } else { &self.prefix }
+        if self.has_buckets() { &self.prefix[..AREA_PREFIX_BYTES] } else { self.prefix_without_shard() }
     }
+
+    pub(in crate::exec) fn prefix_without_shard(&self) -> &[u8] {
+        if self.shards.is_some() { &self.prefix[..INDEX_PREFIX_BYTES] } else { &self.prefix }
+    }
+}
+
+/// The shard of a key, and what follows it.
+fn split_shard(key: &mut [u8]) -> Result<(&mut [u8; SHARD_BYTES], &mut [u8])> {
+    key.get_mut(INDEX_PREFIX_BYTES..).and_then(<[u8]>::split_first_chunk_mut).ok_or_else(|| SqlError::internal("a key without its shard"))
+}
+
+/// A span of the first shard, in each shard. It may end where the next shard begins.
+fn in_each_shard(span: &Span, shards: Shards) -> Result<Vec<Span>> {
+    let moved = |key: &[u8], by: u16| -> Result<Vec<u8>> {
+        let mut key = key.to_vec();
+        let (shard, _) = split_shard(&mut key)?;
+        *shard = (u16::from_be_bytes(*shard) + by).to_be_bytes();
+        Ok(key)
+    };
+    (0..shards.count()).map(|shard| Ok(Span::new(moved(&span.start, shard)?, moved(&span.end, shard)?))).collect()
 }

@@ -21,6 +21,7 @@ use smallvec::SmallVec;
 use crate::catalog::colocation::Buckets;
 use crate::catalog::descriptor::{IndexDescriptor, TableDescriptor};
 use crate::catalog::keys::index_prefix;
+use crate::catalog::sharding::{SHARD_BYTES, Shards};
 use crate::catalog::sort_keys;
 use crate::catalog::terms::{TermKey, ordinal_of};
 use crate::catalog::vector_index::{Codebook, Metric};
@@ -113,9 +114,10 @@ pub struct IndexLayout {
     nulls_equal: bool,
     /// Whether a key column stands for an expression, which rows are stored without.
     pub computed: bool,
-    /// Prefix of all its entries, but for their bucket if they have one.
+    /// Prefix of all its entries, but for their bucket or shard if they have one.
     pub prefix: Vec<u8>,
     pub(super) buckets: Option<Buckets>,
+    pub(super) shards: Option<Shards>,
     /// Key columns.
     pub keys: Vec<KeyPart>,
     /// Primary key columns, as they are appended.
@@ -185,8 +187,9 @@ impl IndexLayout {
             }
         }
         values.sort_unstable_by_key(|part| part.column);
-        let buckets = Buckets::of(index);
-        let prefix = buckets.iter().flat_map(|buckets| buckets.prefix(0, 0)).chain(index_prefix(table.storage_id, index.id)).collect();
+        let (buckets, shards) = (Buckets::of(index), Shards::of(index));
+        let prefix = buckets.iter().flat_map(|buckets| buckets.prefix(0, 0)).chain(index_prefix(table.storage_id, index.id));
+        let prefix = prefix.chain(shards.iter().flat_map(|_| [0; SHARD_BYTES])).collect();
         let (unique, nulls_equal) = (index.unique || primary, index.nulls_not_distinct);
         let computed = keys.iter().any(|k| table.columns[k.ordinal].index_expression);
         Ok(IndexLayout {
@@ -197,6 +200,7 @@ impl IndexLayout {
             computed,
             prefix,
             buckets,
+            shards,
             keys,
             suffix,
             values,
@@ -281,7 +285,7 @@ impl IndexLayout {
     }
 
     /// A layout of a primary index that can only build keys.
-    pub(super) fn of_keys(prefix: Vec<u8>, keys: Vec<KeyPart>, buckets: Option<Buckets>) -> Self {
+    pub(super) fn of_keys(prefix: Vec<u8>, keys: Vec<KeyPart>, buckets: Option<Buckets>, shards: Option<Shards>) -> Self {
         let (suffix, values, suffix_values, terms, vectors) = Default::default();
         IndexLayout {
             id: 0,
@@ -291,6 +295,7 @@ impl IndexLayout {
             computed: false,
             prefix,
             buckets,
+            shards,
             keys,
             suffix,
             values,

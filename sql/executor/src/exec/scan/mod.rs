@@ -14,6 +14,7 @@
 //! index gives such keys a few at a time ([`nearest`]).
 
 pub mod bound;
+mod bucket_merge;
 mod buckets;
 mod distance_threshold;
 pub(super) mod far_locks;
@@ -41,6 +42,7 @@ use meridian_storage::key::{Key, Span};
 use meridian_storage::mvcc::Direction;
 use meridian_txn::api::{Columns, Get, Got, LockWait, Locking};
 
+use self::bucket_merge::BucketMerge;
 use self::layout::{EntryReader, IndexLayout, index_of};
 use self::nearest::Nearest;
 use self::pieces::Pieces;
@@ -137,6 +139,8 @@ struct Started {
     handed: VecDeque<Batch>,
     /// In place of the stretches: rows come in order, although several tasks read.
     pieces: Option<Pieces>,
+    /// In place of the stretches, if their entries must come in one order.
+    merge: Option<Box<BucketMerge>>,
     /// What may be left out.
     part: Part,
     /// Entries to read before the next skip.
@@ -271,11 +275,14 @@ impl ScanOperator {
         let with_values = if self.filter_suspends { Box::pin(values::with_values(scan, cx)).await?.map(Arc::new) } else { None };
         let filtered = with_values.as_deref().unwrap_or(scan);
         let compiled = if without { None } else { self.program(filtered, &access, estimate / stretches.len() as f64, cx)? };
-        let is_plain = scan.lock.is_none() && scan.aggregate.is_none() && matches!(scan.extent, Extent::Whole);
+        let is_plain =
+            scan.lock.is_none() && scan.aggregate.is_none() && (matches!(scan.extent, Extent::Whole) || scan.extent.merges_buckets());
         let starts_small = is_plain && cx.pace.next_step(0).is_some() && !crosses_regions(scan);
         let mut program = compiled.as_ref().map(PushedProgram::new).transpose()?;
         // A program reads far ahead, unless it yields single rows. One without conditions is sent for its columns alone.
-        let is_ahead = cx.pace.wanted < u64::MAX && scan.aggregate.is_none() && (scan.filter.is_none() || starts_small && left.is_none());
+        let merges = scan.extent.merges_buckets() && scan.aggregate.is_none();
+        let is_ahead =
+            !merges && cx.pace.wanted < u64::MAX && scan.aggregate.is_none() && (scan.filter.is_none() || starts_small && left.is_none());
         let later = if is_ahead { program.take().map(|program| (program, PAGES_BEFORE_COLUMNS.get())) } else { None };
         if let Some(compiled) = compiled.filter(|_| is_ahead && scan.filter.is_some()) {
             program = Some(PushedProgram::new(&compiled.in_single_rows())?);
@@ -290,6 +297,10 @@ impl ScanOperator {
         if !bounds.is_empty() {
             bounds.extend_from_slice(&elsewhere);
         }
+        if merges && lock.is_some() {
+            return Err(SqlError::internal("a merge of buckets cannot lock rows"));
+        }
+        let merge = merges.then(|| Box::new(BucketMerge::new(std::mem::take(&mut stretches), access.layout.prefix.len())));
         let missing = stretches.len();
         // What is read to its end anyway needs no latch that says up to where it was.
         let is_short = !scan.ranges.is_empty() && estimate < BATCH_ROWS.get() as f64 && cx.pace.wanted == u64::MAX;
@@ -309,7 +320,7 @@ impl ScanOperator {
         let pieces = match &stretches[..] {
             [_, _, ..] if is_spread && program.is_some() => Some(Pieces::of_ranges(&stretches)),
             [Stretch::Span(span)] if is_long => Pieces::new(span, rows, scan.aggregate.is_some(), cx),
-            [_, _, ..] if is_long && access.layout.has_buckets() && matches!(part, Part::Whole) => Pieces::of_buckets(&stretches, cx),
+            [_, _, ..] if is_long && access.layout.crosses_buckets(0) && matches!(part, Part::Whole) => Pieces::of_buckets(&stretches, cx),
             _ => None,
         };
         // On this node a program goes to each stretch by itself. A consumer that wants only a few rows must not cause others to be read.
@@ -349,6 +360,7 @@ impl ScanOperator {
             unfetched: Vec::new(),
             fetched_max: usize::MAX,
             pieces,
+            merge,
         }))
     }
 
@@ -433,6 +445,12 @@ impl Started {
     }
 
     async fn read_entries(&mut self, cx: &mut ExecContext<'_>) -> Result<Option<Vec<(Key, Bytes)>>> {
+        if let Some(mut merge) = self.merge.take() {
+            self.small_page = self.small_page.and_then(|last| cx.pace.next_step(last));
+            let entries = Box::pin(merge.next(&self.scan_of(Stretch::Span(Span::all())), cx)).await?;
+            self.merge = entries.is_some().then_some(merge);
+            return Ok(entries);
+        }
         match self.part {
             Part::Tops(most) if !self.stretches.is_empty() => return self.tops(most, cx).await.map(Some),
             Part::Firsts(columns) if !self.stretches.is_empty() => return self.firsts(columns, cx).await.map(Some),
@@ -846,8 +864,12 @@ impl Columnar for ScanOperator {
     }
 
     fn exhausted(&self) -> bool {
-        let nothing_left =
-            |state: &Started| state.stretches.is_empty() && state.nearest.is_none() && (state.missing == 0 || state.elsewhere.is_empty());
+        let nothing_left = |state: &Started| {
+            state.stretches.is_empty()
+                && state.merge.is_none()
+                && state.nearest.is_none()
+                && (state.missing == 0 || state.elsewhere.is_empty())
+        };
         let is_read = |state: &Started| match &state.pieces {
             Some(pieces) => pieces.is_over(),
             None => state.handed.is_empty() && (state.unfetched.is_empty() && nothing_left(state) || state.left == Some(0)),

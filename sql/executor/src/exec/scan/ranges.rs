@@ -157,5 +157,5 @@ fn finish(
 
 /// The whole of an index that is not co-located.
 pub fn whole(layout: &IndexLayout) -> Stretch {
-    Stretch::Span(Span::prefix(layout.prefix.clone()))
+    Stretch::Span(Span::prefix(layout.prefix_without_shard().to_vec()))
 }

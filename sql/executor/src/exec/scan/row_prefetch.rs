@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::Access;
 use super::layout::{EntryReader, IndexLayout, KeyPart};
 use crate::catalog::colocation::Buckets;
+use crate::catalog::sharding::Shards;
 use crate::exec::context::ExecContext;
 
 /// How the entries of a secondary index give primary keys. A wrong key would cost a trip and nothing else, since the gateway computes its own.
@@ -16,6 +17,7 @@ struct Mapping {
     prefix: Vec<u8>,
     parts: Vec<KeyPart>,
     buckets: Option<(u32, u16, u16)>,
+    shards: Option<Shards>,
 }
 
 /// Starts prefetching, if a scan without locks fetches rows, and the `keys` that it reads next lead to another region.
@@ -26,14 +28,21 @@ pub(in crate::exec) fn begin<'k>(access: &Access, keys: impl IntoIterator<Item =
         return false;
     }
     let buckets = primary.buckets.map(|buckets| (buckets.database, buckets.count, buckets.regions));
-    let mapping = Mapping { entries: access.reader.clone(), prefix: primary.prefix.clone(), parts: primary.keys.clone(), buckets };
+    let mapping = Mapping {
+        entries: access.reader.clone(),
+        prefix: primary.prefix.clone(),
+        parts: primary.keys.clone(),
+        buckets,
+        shards: primary.shards,
+    };
     cx.txn.prefetch_rows(postcard::to_stdvec(&mapping).ok().map(Bytes::from));
     true
 }
 
 /// See `ProgramEvaluator::row_keys`.
 pub(in crate::exec) fn row_keys(mapping: &[u8], entries: &[(&Key, &Bytes)]) -> Vec<Key> {
-    let Ok(Mapping { entries: reader, prefix, parts, buckets }) = postcard::from_bytes(mapping) else { return Vec::new() };
-    let primary = IndexLayout::of_keys(prefix, parts, buckets.map(|(database, count, regions)| Buckets::new(database, count, regions)));
+    let Ok(Mapping { entries: reader, prefix, parts, buckets, shards }) = postcard::from_bytes(mapping) else { return Vec::new() };
+    let primary =
+        IndexLayout::of_keys(prefix, parts, buckets.map(|(database, count, regions)| Buckets::new(database, count, regions)), shards);
     super::primary_keys(&reader, &primary, entries.iter().copied()).unwrap_or_default()
 }

@@ -336,7 +336,7 @@ fn scan_entry(scan: &Scan, p: &Printer<'_>, left: &[String]) -> (String, Vec<(St
         format!("Index Scan using {name} on {relation}")
     } else if scan.search.is_some() {
         format!("Bitmap Heap Scan on {relation}")
-    } else if primary && ranges.is_empty() && !scan.reverse {
+    } else if primary && ranges.is_empty() && !scan.reverse && !scan.extent.merges_buckets() {
         format!("Seq Scan on {relation}")
     } else if !scan.fetch_primary && !primary {
         format!("Index Only Scan{back} using {name} on {relation}")
@@ -377,6 +377,7 @@ fn scan_entry(scan: &Scan, p: &Printer<'_>, left: &[String]) -> (String, Vec<(St
         properties.push(("Limit".to_owned(), p.expr(limit, &[])));
     }
     match &scan.extent {
+        extent if extent.merges_buckets() => properties.push(("Buckets".to_owned(), "merged in order".to_owned())),
         Extent::Top(most) => properties.push(("Limit of Each Range".to_owned(), p.expr(most, &[]))),
         Extent::Best(best) => {
             if !best.keys.is_empty() {

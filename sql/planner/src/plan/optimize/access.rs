@@ -19,6 +19,7 @@ use super::terms::{self, Found};
 use super::values::has_one_value;
 use crate::catalog::colocation::Buckets;
 use crate::catalog::descriptor::*;
+use crate::catalog::sharding::Shards;
 use crate::functions::like::like_prefix;
 use crate::functions::registry::ComparisonKind;
 use crate::plan::PlanContext;
@@ -124,6 +125,8 @@ pub(super) struct Path {
     pub tops: bool,
     /// The range is of the keys behind the first, and is looked for under each value of that.
     pub under: bool,
+    /// The wanted order needs a merge of the buckets.
+    pub merges_buckets: bool,
 }
 
 impl Path {
@@ -145,6 +148,7 @@ impl Path {
             search: Some(search),
             tops: false,
             under: false,
+            merges_buckets: false,
         }
     }
 }
@@ -712,6 +716,7 @@ pub(super) fn path(
             })
             .collect()
     };
+    let merges_buckets = ordered && buckets_read(index, &range) > 1.0;
     let whole = range.equal.is_empty() && range.lower.is_none() && range.upper.is_none();
     Path {
         index: index.id,
@@ -729,6 +734,7 @@ pub(super) fn path(
         search: None,
         tops,
         under: false,
+        merges_buckets,
     }
 }
 
@@ -762,9 +768,12 @@ fn folding_of<'i>(index: &'i IndexDescriptor, keys: &[IndexKey], at: usize) -> O
     index.folding_of_key(index.keys.len() - keys.len() + at)
 }
 
-/// How many buckets a range has a stretch in. An equality on the first key of a co-located index names one.
+/// How many buckets a range has a stretch in. An equality on the first key of a co-located index names one, and so do equalities on all keys of a
+/// hash-sharded index.
 pub(super) fn buckets_read(index: &IndexDescriptor, range: &Range) -> f64 {
-    Buckets::of(index).filter(|_| range.equal.is_empty()).map_or(1.0, |buckets| f64::from(buckets.count))
+    let colocated = Buckets::of(index).filter(|_| range.equal.is_empty()).map(|buckets| buckets.count);
+    let sharded = Shards::of(index).filter(|_| range.equal.len() < index.keys.len()).map(Shards::count);
+    colocated.or(sharded).map_or(1.0, f64::from)
 }
 
 /// Whether the rows of all partitions together come in the order of the index: there is one, or the next key is what they are divided by. No order goes
@@ -786,7 +795,9 @@ fn order(
     range: &Range,
     partitions: Option<&Partitions>,
 ) -> (bool, bool) {
-    if request.want.is_empty() || partitions.is_some_and(|partitions| !in_order(index, own, range, partitions)) {
+    // Without a row goal, a scan in columns and a sort are faster than a merge of the buckets.
+    let can_merge = |partitions: &Partitions| request.limit.is_some() && partitions.numbers.len() <= 1;
+    if request.want.is_empty() || partitions.is_some_and(|partitions| !in_order(index, own, range, partitions) && !can_merge(partitions)) {
         return (false, false);
     }
     let fixed: Vec<u32> = own[..range.equal.len()]

@@ -33,6 +33,12 @@ pub(super) fn folded_text(key: &Expr) -> Option<(&Expr, &Arc<str>)> {
     (*function == FunctionRef(&SORT_KEY) && is_supported(text.ty())).then_some((text, locale))
 }
 
+/// The text that a sort key orders, and the locale as an index with that order records it.
+pub(super) fn ordered_text(key: &Expr) -> Option<(&Expr, Arc<str>)> {
+    let folded = || folded_text(key).map(|(text, locale)| (text, format!("{FOLDED}{locale}").into()));
+    sorted_text(key).map(|(text, locale)| (text, locale.clone())).or_else(folded)
+}
+
 /// The text whose sort key a key of this locale is compared with.
 pub(super) fn compared_text(key: &Expr, locale: &str) -> Option<Expr> {
     let Expr::Const { value: Datum::Bytea(folded), .. } = key else {

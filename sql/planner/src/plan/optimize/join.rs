@@ -287,14 +287,13 @@ impl Lowerer<'_> {
         let residual = self.predicate(&residual, &both)?;
         let layout = joined(&left.layout, &right_layout, kind);
         let l = left.plan.rows;
-        let each = cost::lookup(path.unique) + path.scanned * (cost::ENTRY + if scan.fetch_primary { cost::FETCH } else { 0.0 });
+        let index = t.table.table().and_then(|table| table.all_indexes().find(|index| index.id == path.index));
+        let buckets = index.zip(path.range.as_ref()).map_or(1.0, |(index, range)| super::access::buckets_read(index, range));
+        let each = buckets * cost::lookup(path.unique) + path.scanned * (cost::ENTRY + if scan.fetch_primary { cost::FETCH } else { 0.0 });
         let per_left = most.map_or(path.rows, |most| path.rows.min(most));
         if let Some(best) = best {
             // All of them lie in one stretch, which alone decides which ones are the first.
-            let index = t.table.table().and_then(|table| table.all_indexes().find(|index| index.id == path.index));
-            let crosses_buckets =
-                index.zip(path.range.as_ref()).is_some_and(|(index, range)| super::access::buckets_read(index, range) > 1.0);
-            let is_one = matches!(&scan.ranges[..], [range] if !range.any) && !crosses_buckets;
+            let is_one = matches!(&scan.ranges[..], [range] if !range.any) && buckets <= 1.0;
             let in_order = path.ordered || best.want.is_empty();
             // Whoever reads in order until enough have passed need not hold the others.
             let holds_more = if in_order { scan.filter.is_some() } else { !may_hold(left.plan.rows, path.scanned) };

@@ -8,6 +8,7 @@ use super::cost;
 use super::join::RISK;
 use crate::catalog::descriptor::{IndexDescriptor, IndexState, TableDescriptor};
 use crate::catalog::distribution::Known;
+use crate::catalog::sharding::Shards;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::functions::resolve::resolve_operator;
 use crate::plan::expr::{Expr, FunctionRef};
@@ -160,7 +161,7 @@ impl Source<'_> {
                 break;
             }
         }
-        if joined.is_empty() {
+        if joined.is_empty() || Shards::of(index).is_some() && parts.len() < stored.len() {
             return None;
         }
         let is_primary = index.id == self.table.primary.id;

@@ -370,6 +370,9 @@ impl<'a> Lowerer<'a> {
         {
             scan.extent = Extent::Top(self.expr(top, &[])?);
         }
+        if path.merges_buckets {
+            scan.extent = Extent::merged_buckets();
+        }
         let order = if path.ordered { want.to_vec() } else { path.order.clone() };
         let plan = self.plan(Node::Scan(Box::new(scan)), &layout, path.rows, path.cost);
         Ok(Phys { plan, layout, order })
@@ -627,9 +630,9 @@ impl<'a> Lowerer<'a> {
     /// Sort keys that are plain columns, under a collation or not, as a wanted order; empty if any is not.
     pub fn wanted(keys: &[SortKey]) -> Vec<OrderCol> {
         let column = |k: &SortKey| {
-            let (value, locale) = super::collated::sorted_text(&k.expr).map_or((&k.expr, None), |(text, locale)| (text, Some(locale)));
+            let (value, locale) = super::collated::ordered_text(&k.expr).map_or((&k.expr, None), |(text, locale)| (text, Some(locale)));
             let Expr::Column { ordinal, ty } = value else { return None };
-            let col = OrderCol { col: *ordinal, descending: k.descending, nulls_first: k.nulls_first, locale: locale.cloned() };
+            let col = OrderCol { col: *ordinal, descending: k.descending, nulls_first: k.nulls_first, locale };
             access::has_key_order(*ty).then_some(col)
         };
         keys.iter().map(column).collect::<Option<_>>().unwrap_or_default()

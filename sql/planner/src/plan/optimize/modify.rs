@@ -46,7 +46,7 @@ impl Lowerer<'_> {
         // After nested statements a locking scan would see their rows, so a re-entrant statement decides when it runs.
         if let Some(alone) = alone.as_ref().filter(|_| !self.is_reentrant) {
             let phys = self.lower(alone, need, want, limit)?;
-            if matches!(&phys.plan.node, Node::Scan(scan) if scan.filter.is_none()) {
+            if matches!(&phys.plan.node, Node::Scan(scan) if scan.filter.is_none() && !scan.extent.merges_buckets()) {
                 return Ok(Phys { order: order::after_lock(targets, &phys.order), ..phys });
             }
         }

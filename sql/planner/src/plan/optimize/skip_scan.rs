@@ -17,6 +17,7 @@ use super::properties::order;
 use super::prune::{Partitions, partitions};
 use crate::catalog::colocation::Buckets;
 use crate::catalog::descriptor::{IndexDescriptor, IndexState, TableDescriptor};
+use crate::catalog::sharding::Shards;
 use crate::error::Result;
 use crate::plan::expr::Expr;
 use crate::plan::logical::*;
@@ -39,7 +40,8 @@ pub(super) fn under(
 ) -> Option<Path> {
     let [first, behind @ ..] = &index.keys[..] else { return None };
     let is_asked = |column: u32| sargs.iter().any(|s| s.column == column);
-    let plain = !index.inverted && index.exclusion.is_none() && partitions.numbers.is_empty() && Buckets::of(index).is_none();
+    let has_buckets = Buckets::of(index).is_some() || Shards::of(index).is_some();
+    let plain = !index.inverted && index.exclusion.is_none() && partitions.numbers.is_empty() && !has_buckets;
     // A join would do all of it for each row of its other side.
     if !plain
         || index.has_folded_key()
@@ -129,8 +131,9 @@ fn firsts(request: &Request<'_>, groups: &[u32], then: Option<(u32, bool)>, valu
                 continue;
             }
         }
-        // Each bucket gives a first entry of its own.
-        let values = values.max(buckets_read(index, &range));
+        // Each bucket gives a first entry of its own. A hash-sharded index may have each value in each bucket.
+        let buckets = buckets_read(index, &range);
+        let values = if Shards::of(index).is_some() { values * buckets } else { values.max(buckets) };
         path.rows = values;
         path.cost = cost::ROUND * (1.0 + values) + if path.covering { 0.0 } else { cost::ROUND * values };
         if best.as_ref().is_none_or(|(b, _)| path.cost < b.cost) {

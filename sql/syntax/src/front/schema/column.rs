@@ -5,7 +5,7 @@ use sqlparser::tokenizer::Token;
 
 use super::advice;
 use super::index::exclusion;
-use super::parts::{in_element, name_list, parenthesised_expr, plain_expr, with_parameters};
+use super::parts::{in_element, index_parameters, name_list, parenthesised_expr, plain_expr};
 use super::sequence::sequence_options;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::*;
@@ -247,10 +247,11 @@ pub(super) fn nulls_not_distinct(r: &mut Reader<'_>) -> bool {
 
 /// What stands behind the columns of a key.
 fn key_parameters(r: &mut Reader<'_>, mut key: KeyDefinition) -> Result<Rule> {
+    let is_sharded = r.accept(&["using", "hash"]);
     if r.accept(&["include"]) {
         key.include = name_list(r)?;
     }
-    key.with = with_parameters(r)?;
+    key.with = index_parameters(r, is_sharded)?;
     if r.accept(&["using", "index", "tablespace"]) {
         key.tablespace = Some(r.name()?);
     }

@@ -4,7 +4,7 @@ use sqlparser::ast;
 use sqlparser::tokenizer::Token;
 
 use super::column::nulls_not_distinct;
-use super::parts::{in_element, name_list, parenthesised_expr, with_parameters};
+use super::parts::{in_element, index_parameters, name_list, parenthesised_expr, with_parameters};
 use super::unsupported;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::*;
@@ -28,9 +28,10 @@ pub(super) fn create_index(r: &mut Reader<'_>) -> Result<Ddl> {
         keys.push(element(r)?);
     }
     r.expect_token(&Token::RParen)?;
+    let is_sharded = r.accept(&["using", "hash"]);
     let include = if r.accept(&["include"]) { name_list(r)? } else { vec![] };
     let nulls_not_distinct = nulls_not_distinct(r);
-    let with = with_parameters(r)?;
+    let with = index_parameters(r, is_sharded)?;
     let tablespace = if r.accept(&["tablespace"]) { Some(r.name()?) } else { None };
     let predicate = if r.accept(&["where"]) { Some(Box::new(r.expr()?)) } else { None };
     Ok(Ddl::CreateIndex(Box::new(CreateIndex {

@@ -142,6 +142,15 @@ pub(super) fn with_parameters(r: &mut Reader<'_>) -> Result<Vec<Parameter>> {
     Ok(vec![])
 }
 
+/// The storage parameters of an index. `is_sharded`: the statement has said `USING HASH` behind the keys, which implies a `bucket_count`.
+pub(super) fn index_parameters(r: &mut Reader<'_>, is_sharded: bool) -> Result<Vec<Parameter>> {
+    let mut parameters = with_parameters(r)?;
+    if is_sharded && parameters.iter().all(|(name, _)| name != "bucket_count") {
+        parameters.push(("bucket_count".into(), "16".into()));
+    }
+    Ok(parameters)
+}
+
 /// The query that is all the rest, but for `tail`: which of these word sequences ends the statement.
 pub(super) fn query_before(r: &mut Reader<'_>, tails: &[&[&str]]) -> Result<(Box<Parsed>, Option<usize>)> {
     let tokens = r.rest();

@@ -1,5 +1,6 @@
 //! Order: what operators keep of the order of their input. An order begins at a sort or at an index (`access::Path::order`).
 
+use crate::catalog::sort_keys::FOLDED;
 use crate::plan::expr::Expr;
 use crate::plan::logical::{ColId, LockRel};
 use crate::plan::node::JoinKind;
@@ -32,6 +33,10 @@ pub fn after_lock(targets: &[LockRel], input: &[OrderCol]) -> Vec<OrderCol> {
 /// Whether rows in this order come group by group: the groups are columns that lead the order, in any sequence.
 pub fn is_grouped(groups: &[(ColId, Expr)], order: &[OrderCol]) -> bool {
     let Some(leading) = order.get(..groups.len()).filter(|leading| !leading.is_empty()) else { return false };
+    // A nondeterministic collation leaves different texts interleaved.
+    if leading.iter().any(|o| o.locale.as_ref().is_some_and(|locale| locale.starts_with(FOLDED))) {
+        return false;
+    }
     let is = |e: &Expr, o: &OrderCol| matches!(e, Expr::Column { ordinal, .. } if *ordinal == o.col);
     leading.iter().all(|o| groups.iter().any(|g| is(&g.1, o))) && groups.iter().all(|g| leading.iter().any(|o| is(&g.1, o)))
 }
