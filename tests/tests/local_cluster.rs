@@ -15,8 +15,10 @@ fn sql(cluster: &LocalCluster, node: usize, statements: &[&str]) -> Result<Strin
     Ok(String::from_utf8(output.stdout)?.trim().to_owned())
 }
 
+/// The leaseholder of `t`, once the table has its own range. Before that a split makes the gateways' routes stale.
 fn leaseholder(cluster: &LocalCluster, node: usize) -> Option<String> {
-    Some(sql(cluster, node, &["SHOW RANGES FROM TABLE t"]).ok()?.split('|').nth(3)?.to_owned())
+    let range = sql(cluster, node, &["SHOW RANGES FROM TABLE t"]).ok().filter(|range| range.contains("|/Table/public.t|/Table/"))?;
+    Some(range.split('|').nth(3)?.to_owned())
 }
 
 #[test]
