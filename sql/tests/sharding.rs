@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 
 use meridian_sql::catalog::descriptor::IndexDescriptor;
+use meridian_sql::catalog::keys::index_prefix;
 use meridian_sql::catalog::sharding::{PARAMETER, Shards};
+use meridian_txn::Config;
+use meridian_txn::api::Kv as _;
 
 use crate::client::{Client, Gateways, simulated};
 use crate::colocation::answers_as_ordinary_tables;
@@ -156,5 +159,20 @@ fn a_case_insensitive_index_orders_rows_but_does_not_group_spellings() {
         let groups =
             "select array_agg(id order by id) from (select * from t order by name limit 3) s group by name collate \"C\" order by 1";
         assert_eq!(text(&mut client, groups).await, "{1,3}\n{2}");
+    });
+}
+
+/// The record of a load has the index's prefix as its anchor, and the range of the first shard begins two zero bytes later.
+#[test]
+fn a_load_commits_when_a_range_begins_at_the_first_shard() {
+    simulated(async {
+        let gateways = Gateways::with_config(1, 3, Config { proposal_bytes_max: 4096, ..Config::default() }).await;
+        let mut client = gateways.client(0).await;
+        client.all("create table t (id int primary key using hash, n int)").await;
+        let table = text(&mut client, "select 't'::regclass::oid").await.parse().unwrap();
+        gateways.nodes[0].split_at([index_prefix(table, 1), vec![0, 0]].concat().into()).await.unwrap();
+        client.all("insert into t select g, 1 from generate_series(1, 3000) g").await;
+        client.all("update t set n = 2").await;
+        assert_eq!(text(&mut client, "select sum(n) from t").await, "6000");
     });
 }

@@ -17,7 +17,9 @@ use meridian_tests::process::{Scratch, Server, ServerOptions, binary, port};
 /// * 167: with low thresholds, the limit of a scan behind many own deletes overflows.
 /// * 251: `SET DEFAULT` to the deleted key passes under a deferred constraint.
 /// * 309 and 368: a join on a case-insensitive key loses rows. Both have thousands of rows.
-const SEEDS: &str = "3,5,7-11,125,167,251,309,368";
+///
+/// Seed 1006 has hash-sharded indexes, which that release lacks.
+const SEEDS: &str = "3,5,7-11,125,167,251,309,368,1006";
 
 /// Debian installs `python3-psycopg` for this interpreter.
 const PYTHON: &str = "/usr/bin/python3";

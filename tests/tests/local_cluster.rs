@@ -43,6 +43,16 @@ fn the_tour_shows_local_reads_and_the_cluster_survives_a_partition() -> Result<(
     wait_until("the node is back", LIMIT, || sql(&cluster, 2, &read).is_ok_and(|name| name == "Ann")).map(drop)
 }
 
+#[test]
+fn each_bucket_of_a_sharded_key_gets_a_range() -> Result<()> {
+    let scratch = Scratch::new("sharded-key")?;
+    let cluster = LocalCluster::up(&scratch.path().join("c"), port(240), &["--no-latency"])?;
+    sql(&cluster, 1, &["CREATE TABLE t (id bigserial PRIMARY KEY USING HASH WITH (bucket_count = 4))"])?;
+    let begins_bucket = |range: &&str| range.split('|').nth(8).is_some_and(|start| start.contains("/t_pkey/Bucket "));
+    let is_split = || sql(&cluster, 1, &["SHOW RANGES FROM TABLE t"]).is_ok_and(|ranges| ranges.lines().filter(begins_bucket).count() == 4);
+    wait_until("the ranges are split", LIMIT, is_split).map(drop)
+}
+
 /// Node 4 has no replica of the table.
 #[test]
 fn a_far_gateway_names_the_present_leaseholder_and_scans_in_one_trip() -> Result<()> {

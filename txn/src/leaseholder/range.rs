@@ -452,7 +452,7 @@ impl Inner {
     }
 
     fn pass_latches(&mut self, span: &Span, heir: &Arc<RangeState>) {
-        let latches = self.latches.copy_for(span);
+        let latches = self.latches.copy_for(&super::records::with_records(span));
         let ids: BTreeSet<LatchId> = latches.ids().collect();
         heir.lock().latches = latches;
         if !ids.is_empty() {

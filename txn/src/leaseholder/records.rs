@@ -16,6 +16,7 @@ use meridian_storage::mvcc::{self, AttemptId};
 use meridian_storage::{Batch, Key, Span, Version};
 
 use super::Leaseholders;
+use super::latches::LatchSpec;
 use super::range::{After, Blocked, LatchGuard, RangeState};
 use super::write::{Evaluated, Outcome};
 use crate::api::{KvError, RetryCause};
@@ -137,7 +138,7 @@ impl Leaseholders {
     ) -> Result<Outcome, Blocked> {
         let lease = state.lease_at(Timestamp::ZERO)?;
         let attempt = header.attempt;
-        let latches = self.latch_keys(state, keys.iter().cloned().chain([record_latch(anchor, attempt)]))?;
+        let latches = self.latch_records(state, keys, &[(anchor.clone(), attempt)])?;
         let old = self.load(anchor, attempt)?;
         let min_ts = old.as_ref().map_or(Timestamp::ZERO, |r| r.min_ts);
         let status = match (old.map(|r| r.status), at) {
@@ -158,7 +159,7 @@ impl Leaseholders {
 
     pub(super) fn try_forget(&self, state: &Arc<RangeState>, records: &[(Key, AttemptId)]) -> Result<Outcome, Blocked> {
         let lease = state.lease_at(Timestamp::ZERO)?;
-        let latches = self.latch_keys(state, records.iter().map(|(anchor, attempt)| record_latch(anchor, *attempt)))?;
+        let latches = self.latch_records(state, &[], records)?;
         let mut batch = Batch::new();
         for (anchor, attempt) in records {
             self.reported.remove(*attempt);
@@ -325,7 +326,15 @@ impl Leaseholders {
     }
 
     fn latch_record(&self, state: &Arc<RangeState>, anchor: &Key, attempt: AttemptId) -> Result<LatchGuard, Blocked> {
-        self.latch_keys(state, [record_latch(anchor, attempt)])
+        self.latch_records(state, &[], &[(anchor.clone(), attempt)])
+    }
+
+    /// Latches `keys` and records. A record belongs to the range of its anchor, which may end before the key of its latch.
+    fn latch_records(&self, state: &Arc<RangeState>, keys: &[Key], records: &[(Key, AttemptId)]) -> Result<LatchGuard, Blocked> {
+        let mut inner = state.lock();
+        keys.iter().chain(records.iter().map(|(anchor, _)| anchor)).try_for_each(|key| state.admit(&inner, key))?;
+        let writes = keys.iter().cloned().chain(records.iter().map(|(anchor, attempt)| record_latch(anchor, *attempt))).collect();
+        state.latch(&mut inner, self.next_id(), LatchSpec { writes, ..LatchSpec::default() })
     }
 }
 
@@ -341,7 +350,7 @@ pub(super) fn with_records(span: &Span) -> Span {
     Span { start: span.start.clone(), end: end.unwrap_or_default().max(span.end.clone()) }
 }
 
-/// What is latched for a record: right after its anchor, so in the same range.
+/// What is latched for a record: a key right after its anchor.
 pub(super) fn record_latch(anchor: &Key, attempt: AttemptId) -> Key {
     let mut key = Vec::with_capacity(anchor.len() + 18);
     key.extend_from_slice(anchor);
