@@ -102,9 +102,12 @@ impl Leaseholders {
         let (until, entries) = applied_entries(state, span, after, until)?;
         let (mut polled, mut outdated) = (PolledCommits::empty(until), Vec::new());
         for ((position, attempt), anchor) in entries {
-            // The record first: its deletion moves the outcome into the entry.
-            let record = self.load(&anchor, attempt)?;
-            match (self.commit_entry(&anchor, attempt)?.filter(|entry| entry.commit.position == position), record) {
+            let (record, entry) = match self.commit_entry(&anchor, attempt)? {
+                Some(entry) if entry.is_committed => (None, Some(entry)),
+                // The entry again after the record, whose deletion moves the outcome into it.
+                _ => (self.load(&anchor, attempt)?, self.commit_entry(&anchor, attempt)?),
+            };
+            match (entry.filter(|entry| entry.commit.position == position), record) {
                 (None, _) => outdated.push((position, attempt)),
                 (Some(CommitEntry { commit, is_committed: true }), _) => polled.commits.push(commit),
                 (Some(entry), Some(Record { status: Status::Committed { at }, .. })) => {

@@ -113,7 +113,11 @@ pub(super) fn damaged() -> SqlError {
 }
 
 pub(super) fn encode(value: &impl Serialize) -> Result<Bytes> {
-    postcard::to_stdvec(value).map(Bytes::from).map_err(|error| SqlError::internal(format!("encoding a change record: {error}")))
+    encode_into(value, Vec::new()).map(Bytes::from)
+}
+
+pub(super) fn encode_into(value: &impl Serialize, buffer: Vec<u8>) -> Result<Vec<u8>> {
+    postcard::to_io(value, buffer).map_err(|error| SqlError::internal(format!("encoding a change record: {error}")))
 }
 
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {

@@ -28,6 +28,8 @@ use crate::value::neutral_session;
 
 /// A session keeps the recorders of so many tables.
 const TABLES_MAX: usize = 256;
+/// Most rows fit a buffer of this size, which then never grows.
+const ROW_BYTES: usize = 768;
 
 /// The recorders of one session.
 #[derive(Default)]
@@ -177,7 +179,7 @@ impl TableRecorder for Recorder {
         if !leaf.header.memberships.iter().any(|membership| membership.publishes(has_old, has_new)) {
             return Ok(());
         }
-        let body = format::encode(&leaf.encode(change, cx)?)?;
+        let body = format::encode_into(&leaf.encode(change, cx)?, Vec::with_capacity(ROW_BYTES))?;
         Ok(cx.txn.record_change(&change.key, self.placement(&change.key), &leaf.encoded_header, &body)?)
     }
 }
@@ -220,7 +222,7 @@ impl Leaf {
         let enters = filters.contains(&Ok([false, true]));
         let io = Io { catalog: Some(&*cx.lookup), ..Io::from(neutral_session()) };
         let encode = |row: &[Datum], is_old: bool| -> Result<Bytes> {
-            let mut out = RowWriter::new();
+            let mut out = RowWriter::with_capacity(ROW_BYTES);
             for (place, (column, &(ordinal, is_key))) in self.header.columns.iter().zip(&self.sources).enumerate() {
                 let is_unchanged = change.unchanged.contains(&ordinal);
                 if !is_old || is_key || enters && is_unchanged {
