@@ -99,6 +99,14 @@ thresholds! {
     JOIN_FILTER_ROWS: f64 = 10_000.0, 4.0;
     /// Nodes of the cluster from which it does so.
     JOIN_FILTER_NODES: usize = 2, 0;
+    /// Estimated rows of a scan from which the operators above it may run as fragments.
+    FRAGMENT_ROWS: f64 = 500.0, 0.0;
+    /// The same unless the session asks for fragments. Estimates are compared only if this is not 0.
+    AUTO_FRAGMENT_ROWS: f64 = 50_000.0, 0.0;
+    /// Fragments for other nodes that a plan must have to be distributed.
+    REMOTE_FRAGMENTS: usize = 1, 0;
+    /// Spans of the partitioned scan in one fragment.
+    FRAGMENT_SPANS: usize = 4096, 2;
     /// Values of a leading key column that a skip scan visits before it reads the rest in full.
     SKIP_SCAN_VALUES: usize = 256, 3;
     /// Entries of the first page of a list in an inverted index.

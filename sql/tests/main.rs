@@ -9,6 +9,7 @@ mod ddl_visits;
 mod false_errors;
 mod fixture;
 mod forwarded_calls;
+mod fragments;
 mod grown_tables;
 mod indexes;
 mod jobs;

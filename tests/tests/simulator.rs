@@ -189,6 +189,39 @@ mod controls_of_large_clusters {
 }
 
 #[cfg(all(debug_assertions, feature = "sql"))]
+mod controls_of_fragments {
+    use meridian_clock::controls::Mechanism;
+    use meridian_tests::sim::{Fault, Level};
+
+    use super::*;
+
+    fn fragments(faults: Vec<Fault>) -> Overrides {
+        let (scenarios, level) = (Some(vec!["fragments".into()]), Some(Level::Serializable));
+        Overrides { sql: true, scenarios, level, faults: Some(faults), ..Overrides::default() }
+    }
+
+    #[test]
+    fn leaf_snapshot() {
+        assert_needs(Mechanism::LeafSnapshot, 1, fragments(Vec::new()), "");
+    }
+
+    #[test]
+    fn leaf_reads() {
+        assert_needs(Mechanism::LeafReads, 1, fragments(Vec::new()), "audit of reservations");
+    }
+
+    #[test]
+    fn leaf_own_writes() {
+        assert_needs(Mechanism::LeafOwnWrites, 1, fragments(Vec::new()), "transfer");
+    }
+
+    #[test]
+    fn fragment_retry() {
+        assert_needs(Mechanism::FragmentRetry, 2, fragments(vec![Fault::Crash]), "transfer");
+    }
+}
+
+#[cfg(all(debug_assertions, feature = "sql"))]
 mod controls_of_regions {
     use meridian_clock::controls::Mechanism;
     use meridian_tests::sim::{Fault, Level};

@@ -575,11 +575,16 @@ pub trait Kv: Send + Sync + fmt::Debug {
         let _ = at;
         None
     }
+    /// Begins a transaction that only scans, on behalf of one at any node ([`KvTxn::leaf_state`]).
+    fn begin_leaf(&self, state: &[u8]) -> Result<Box<dyn KvTxn>, KvError> {
+        let _ = state;
+        Err(KvError::Internal("this store runs no leaves".into()))
+    }
     /// Has `handler` answer the [`Kv::call`]s of other nodes, for as long as it lives.
     fn serve_calls(&self, handler: Weak<dyn CallHandler>) {
         let _ = handler;
     }
-    /// Sends a message to the [`CallHandler`] of another node, and waits for the answer for as long as that node can be reached. `is_trip`: a statement
+    /// Sends a message to the [`CallHandler`] of a node, and waits for the answer for as long as that node can be reached. `is_trip`: a statement
     /// waits for it. Only from [`FORWARDED_CALLS`] on.
     async fn call(&self, node: NodeId, body: Vec<u8>, is_trip: bool) -> Result<Bytes, CallFailure> {
         let _ = (node, body, is_trip);

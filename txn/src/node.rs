@@ -347,6 +347,10 @@ impl Kv for Node {
         self.gateway.object_locks.cached(at)
     }
 
+    fn begin_leaf(&self, state: &[u8]) -> Result<Box<dyn KvTxn>, KvError> {
+        Ok(Box::new(Txn::begin_leaf(self.gateway.clone(), state)?))
+    }
+
     fn serve_calls(&self, handler: Weak<dyn CallHandler>) {
         self.gateway.router.serve_calls(handler);
     }

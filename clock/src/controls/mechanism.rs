@@ -44,6 +44,14 @@ pub enum Mechanism {
     LayerCoverage,
     /// O3: a poll for commit entries ends below one whose transaction is undecided. Off: it skips that entry.
     UndecidedEntries,
+    /// E1: a leaf transaction reads at the snapshot of its root. Off: it takes a snapshot of its own.
+    LeafSnapshot,
+    /// E2: the root validates the reads of its leaves. Off: it forgets them.
+    LeafReads,
+    /// E3: the root itself reads the spans that it has written. Off: a leaf does.
+    LeafOwnWrites,
+    /// E4: the gateway runs a fragment whose node has not answered. Off: it goes without those rows.
+    FragmentRetry,
 }
 
 impl Mechanism {
@@ -66,6 +74,10 @@ impl Mechanism {
         Mechanism::JobFence,
         Mechanism::LayerCoverage,
         Mechanism::UndecidedEntries,
+        Mechanism::LeafSnapshot,
+        Mechanism::LeafReads,
+        Mechanism::LeafOwnWrites,
+        Mechanism::FragmentRetry,
     ];
 
     /// All of them.

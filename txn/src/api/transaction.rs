@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use meridian_clock::Timestamp;
 use meridian_storage::mvcc::AttemptId;
 use meridian_storage::{Key, Span};
@@ -253,6 +254,30 @@ pub trait KvTxn: Send {
     async fn scan_ranges(&mut self, span: Span, most: usize) -> Result<Vec<Span>, KvError> {
         let _ = most;
         Ok(vec![span])
+    }
+    /// `spans` cut at the borders of their ranges, each part with its leaseholder as far as this gateway knows it. `None`: any node may read that part.
+    async fn leaseholders(&mut self, spans: Vec<Span>) -> Result<Vec<(Span, Option<NodeId>)>, KvError> {
+        Ok(spans.into_iter().map(|span| (span, None)).collect())
+    }
+    /// What [`Kv::begin_leaf`](super::Kv::begin_leaf) needs to scan `spans` for the present statement. `None`: only this transaction can scan them.
+    fn leaf_state(&mut self, spans: &[Span]) -> Option<Bytes> {
+        let _ = spans;
+        None
+    }
+    /// Awaits `work`, in which leaves read at `nodes`. Fails if the transaction has to give up meanwhile, as in a deadlock.
+    async fn wait_for_leaves(&mut self, nodes: &[NodeId], work: BoxFuture<'_, ()>) -> Result<(), KvError> {
+        let _ = nodes;
+        work.await;
+        Ok(())
+    }
+    /// What a leaf has read, for [`KvTxn::add_leaf_reads`].
+    fn leaf_reads(&self) -> Result<Bytes, KvError> {
+        Err(KvError::Internal("this transaction is no leaf".into()))
+    }
+    /// Makes the reads of a leaf those of this transaction. Call it before any row of the leaf is used, and before the next read.
+    fn add_leaf_reads(&mut self, reads: &[u8]) -> Result<(), KvError> {
+        let _ = reads;
+        Err(KvError::Internal("this transaction has no leaves".into()))
     }
     /// Buffers a write; without a value the key is deleted. Nothing is sent before the commit or a spill.
     fn write(&mut self, key: Key, value: Option<Bytes>, expect: Expect) -> Result<(), KvError>;

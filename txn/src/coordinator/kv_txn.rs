@@ -311,6 +311,28 @@ impl KvTxn for Txn {
         self.settle(outcome)
     }
 
+    async fn leaseholders(&mut self, spans: Vec<Span>) -> Result<Vec<(Span, Option<NodeId>)>, KvError> {
+        self.check_open()?;
+        let outcome = self.find_leaseholders(spans).await;
+        self.settle(outcome)
+    }
+
+    fn leaf_state(&mut self, spans: &[Span]) -> Option<Bytes> {
+        self.state_for_leaf(spans)
+    }
+
+    async fn wait_for_leaves(&mut self, nodes: &[NodeId], work: futures::future::BoxFuture<'_, ()>) -> Result<(), KvError> {
+        self.await_leaves(nodes, work).await
+    }
+
+    fn leaf_reads(&self) -> Result<Bytes, KvError> {
+        self.encode_leaf_reads()
+    }
+
+    fn add_leaf_reads(&mut self, reads: &[u8]) -> Result<(), KvError> {
+        self.merge_leaf_reads(reads)
+    }
+
     fn write(&mut self, key: Key, value: Option<Bytes>, expect: Expect) -> Result<(), KvError> {
         self.buffer_write(key, value, expect)
     }

@@ -17,6 +17,7 @@
 //! | `change_records`, `recording` | records for change streams; their way to the leaseholders |
 //! | `fetch`, `pages`, `reads` | reads; many spans at once; the read set |
 //! | `prefetched_rows`, `private_spans` | reads that need no request: rows that came with their index entries; new tables |
+//! | `leaf` | scans that other nodes run for the transaction |
 //! | `constraint_reads` | reads that are validated at every isolation level |
 //! | `absent_keys`, `packed_keys` | unique checks in other regions, of small and of large transactions |
 //! | `row_locks`, `changed_rows` | locks: their check at the commit and early release; rows that change before they are locked |
@@ -46,6 +47,7 @@ mod forget;
 mod forwarding;
 mod held_snapshots;
 mod kv_txn;
+mod leaf;
 pub(crate) mod notifications;
 pub(crate) mod object_locks;
 mod optimistic_check;

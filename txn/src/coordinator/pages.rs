@@ -98,7 +98,7 @@ impl Txn {
     }
 
     /// Whether a scan of `span` without a lock gives just what the leaseholders answer.
-    fn is_plain(&self, span: &Span) -> bool {
+    pub(super) fn is_plain(&self, span: &Span) -> bool {
         self.options.as_of.is_none()
             && self.forced_lock().is_none()
             && self.private_span(&span.start).is_none()

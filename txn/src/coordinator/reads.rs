@@ -293,6 +293,11 @@ impl ReadSet {
         Ok(())
     }
 
+    /// The spans that were read.
+    pub fn span_reads(&self) -> &[SpanRead] {
+        &self.spans
+    }
+
     /// Records a span read.
     pub fn span(&mut self, read: SpanRead) {
         if read.span.is_empty() {

@@ -65,7 +65,12 @@ impl Router {
         }
     }
 
-    pub(crate) async fn call_handler_of(&self, node: NodeId, body: Vec<u8>) -> Result<Bytes, CallFailure> {
+    pub(crate) async fn call_handler_of(self: &Arc<Self>, node: NodeId, body: Vec<u8>) -> Result<Bytes, CallFailure> {
+        if node == self.node {
+            let router = self.clone();
+            let answer = self.tasks.spawn(async move { router.answer_call(body).await }).await.map_err(|_| CallFailure::NoAnswer)?;
+            return if answer.is_empty() { Err(CallFailure::NotDelivered) } else { Ok(answer.into()) };
+        }
         let body = postcard::to_stdvec(&Envelope::Call(body)).map_err(|_| CallFailure::NotDelivered)?;
         self.remote_requests.fetch_add(1, Ordering::Relaxed);
         match self.links.watched_call(node, body.into(), DEADLINE).await {

@@ -99,6 +99,11 @@ pub trait ExecutorFunctions: Send {
         Err(SqlError::unsupported("pg_logical_emit_message() here"))
     }
 
+    /// How messages reach the [`FragmentWorker`](super::FragmentWorker) of a node. `None`: statements run at their gateway.
+    fn fragment_envelope(&self) -> Option<super::FragmentEnvelope> {
+        None
+    }
+
     /// The catalog that system tables show. `current`: the statement's.
     fn catalog_to_scan(&mut self, current: &Arc<CatalogSnapshot>) -> Arc<CatalogSnapshot> {
         current.clone()

@@ -39,6 +39,7 @@ pub mod context;
 pub mod copy;
 pub mod dml;
 pub mod fk;
+mod fragment;
 mod json_casts;
 pub mod large_values;
 pub mod memory;
@@ -69,6 +70,7 @@ use meridian_txn::api::Isolation;
 pub use batch::RowBatch;
 pub use compiled::CompiledPlan;
 pub use context::{ExecContext, ExecState, ExecutorFunctions, NodeStats, SystemTables, TableExpressions, node_id};
+pub use fragment::{FragmentEnvelope, FragmentWorker, SETTING as DISTSQL_SETTING};
 pub use memory::MemoryBudget;
 pub use relational::system_scan::Asked;
 pub use spill::SpillArea;
@@ -377,7 +379,7 @@ fn open_operator(plan: &Plan, analyze: bool, single_rows: bool) -> Box<dyn Opera
         Node::Delete(delete) => Box::new(dml::delete::DeleteOperator::new(open(&delete.source), delete)),
         Node::Merge(merge) => Box::new(dml::merge::MergeOperator::new(open(&merge.source))),
     };
-    let operator = setting_order::wrap(plan, operator);
+    let operator = setting_order::wrap(plan, fragment::wrap(plan, operator));
     let operator = if single_rows && !passes_single_rows { Box::new(row_by_row::RowByRow::new(operator)) } else { operator };
     let operator = if plan.guarantees.is_some() { Box::new(guarantees::Checked::new(operator)) } else { operator };
     if analyze { Box::new(basic::Instrumented::new(operator)) } else { operator }

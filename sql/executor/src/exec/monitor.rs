@@ -2,10 +2,12 @@
 //!
 //! Each session has its own [`SessionMonitor`]. Only the session writes to it, so its lock is contended only while a statistics view is read.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU8, Ordering};
 
 pub use meridian_sql_catalog::activity::{AccessCounts, LongCommand, Progress, TableAccess, WaitEvent};
 use meridian_storage::disk_reads::DiskReads;
+use meridian_txn::api::NodeId;
 use parking_lot::Mutex;
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -35,6 +37,8 @@ struct State {
     last_row_event: u64,
     /// For `EXPLAIN ANALYZE`: the disk reads of each node of the plan, with those of its inputs.
     disk_reads: FxHashMap<usize, DiskReads>,
+    /// For `EXPLAIN ANALYZE`: the rows that the fragments below a node of the plan have scanned on each node of the cluster.
+    fragments: FxHashMap<usize, BTreeMap<NodeId, u64>>,
 }
 
 /// See the module's description.
@@ -84,9 +88,20 @@ impl SessionMonitor {
         self.state.lock().disk_reads.get(&node_id(node)).copied().unwrap_or_default()
     }
 
-    /// Forgets the disk reads of the last plan.
+    pub(super) fn count_fragment(&self, plan_node: usize, node: NodeId, rows: u64) {
+        *self.state.lock().fragments.entry(plan_node).or_default().entry(node).or_default() += rows;
+    }
+
+    /// Where the input of a node of that plan has run as fragments, and how many rows their scans have returned there.
+    pub fn fragments(&self, node: &Plan) -> BTreeMap<NodeId, u64> {
+        self.state.lock().fragments.get(&node_id(node)).cloned().unwrap_or_default()
+    }
+
+    /// Forgets the disk reads and the fragments of the last plan.
     pub fn clear_disk_reads(&self) {
-        self.state.lock().disk_reads.clear();
+        let mut state = self.state.lock();
+        state.disk_reads.clear();
+        state.fragments.clear();
     }
 
     /// What was counted since the last call.

@@ -120,7 +120,12 @@ impl Session {
                     total_ms: s.micros as f64 / 1e3,
                     rows: s.rows,
                     loops: s.loops,
-                    extra: [extra(node, &s, options.format == ExplainFormat::Text), buffers(monitor.disk_reads(node), options)].concat(),
+                    extra: [
+                        extra(node, &s, options.format == ExplainFormat::Text),
+                        fragments(&monitor.fragments(node)),
+                        buffers(monitor.disk_reads(node), options),
+                    ]
+                    .concat(),
                 })
             };
             let figures: FigureSource<'_> = if secured { &no_figures } else { &figures };
@@ -193,6 +198,12 @@ fn extra(node: &Plan, stats: &NodeStats, as_text: bool) -> Vec<(String, String)>
         say("KV Requests", format!("local={} network={} ranges={}", stats.local_batches, stats.remote_batches, stats.ranges));
     }
     extra
+}
+
+/// Where the input of a node has run, by the rows that were scanned there.
+fn fragments(rows: &std::collections::BTreeMap<meridian_txn::api::NodeId, u64>) -> Vec<(String, String)> {
+    let nodes: Vec<String> = rows.iter().map(|(node, rows)| format!("node {} ({rows} rows)", node.0)).collect();
+    if nodes.is_empty() { Vec::new() } else { vec![("Fragments".to_owned(), nodes.join(", "))] }
 }
 
 /// The reads of data files that a node and its inputs have caused, on any node of the cluster.

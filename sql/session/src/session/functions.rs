@@ -256,6 +256,10 @@ impl ExecutorFunctions for SessionFunctions {
         Some(self.statistics.monitor())
     }
 
+    fn fragment_envelope(&self) -> Option<crate::exec::FragmentEnvelope> {
+        Some(super::forward::fragment_request)
+    }
+
     fn newer_catalog(&self) -> Option<&Arc<CatalogSnapshot>> {
         self.newer_catalog.as_ref()
     }

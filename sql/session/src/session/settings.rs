@@ -217,6 +217,12 @@ pub const SETTINGS: &[Setting] = &[
     ),
     s("default_with_oids", "off", Kind::Fixed, "Always off. Dumps of PostgreSQL 11 and earlier set it."),
     s(
+        crate::exec::DISTSQL_SETTING,
+        "auto",
+        Kind::Enum(&["auto", "on", "off"]),
+        "Runs parts of large queries at the nodes that lead their rows. With on, also where the estimates speak against it.",
+    ),
+    s(
         crate::catalog::locality::parameters::DUMP_SETTING,
         "off",
         Kind::Bool,

@@ -27,7 +27,7 @@ mod sieve;
 #[cfg(test)]
 pub(super) mod tests;
 mod text_search;
-mod wire;
+pub(super) mod wire;
 
 use std::sync::Arc;
 
@@ -77,9 +77,17 @@ pub struct ScanProgram {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct WireAggregate {
+pub(super) struct WireAggregate {
     groups: Vec<WireExpr>,
     calls: Vec<WireCall>,
+}
+
+impl WireAggregate {
+    /// Its groups and calls.
+    pub(super) fn resolve(self) -> Result<(Vec<Expr>, Vec<AggregateCall>)> {
+        let groups = self.groups.into_iter().map(from_wire).collect::<Result<_>>()?;
+        Ok((groups, self.calls.into_iter().map(call_from_wire).collect::<Result<_>>()?))
+    }
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -165,7 +173,12 @@ fn partial_width(call: &AggregateCall) -> usize {
     }
 }
 
-fn wire_aggregate(groups: &[Expr], calls: &[AggregateCall], cx: &mut EvalCx<'_>, needs: &mut Needs) -> Result<Option<WireAggregate>> {
+pub(super) fn wire_aggregate(
+    groups: &[Expr],
+    calls: &[AggregateCall],
+    cx: &mut EvalCx<'_>,
+    needs: &mut Needs,
+) -> Result<Option<WireAggregate>> {
     let mut wire = WireAggregate { groups: Vec::new(), calls: Vec::new() };
     for group in groups {
         let Some(group) = to_wire(group, cx, needs)? else { return Ok(None) };
@@ -252,14 +265,7 @@ struct Prepared {
 impl Run {
     fn new(program: ScanProgram) -> Result<Self> {
         let filter = program.filter.map(from_wire).transpose()?;
-        let aggregate = match program.aggregate {
-            None => None,
-            Some(wire) => {
-                let groups = wire.groups.into_iter().map(from_wire).collect::<Result<Vec<_>>>()?;
-                let calls = wire.calls.into_iter().map(call_from_wire).collect::<Result<Vec<_>>>()?;
-                Some((groups, calls))
-            }
-        };
+        let aggregate = program.aggregate.map(WireAggregate::resolve).transpose()?;
         let arguments = aggregate.iter().flat_map(|(groups, calls)| groups.iter().chain(calls.iter().flat_map(|call| &call.args)));
         if filter.iter().chain(arguments).any(weight::is_heavy) && heavy::put_off() {
             return Err(SqlError::internal("a program with dear functions was put off"));
@@ -468,29 +474,8 @@ pub fn aggregate_here(scan: &Scan, batch: &RowBatch, cx: &mut ExecContext<'_>) -
     let Some(partial) = &scan.aggregate else { return Err(SqlError::internal("the scan does not aggregate")) };
     let spec = GroupSpec::new(&partial.groups, &partial.calls, AggregatePhase::Complete)?;
     let mut groups = Groups::new(spec.groups);
-    let mut projected = Vec::new();
-    let mut ecx = cx.eval();
-    for row in batch.rows() {
-        projected.clear();
-        for expr in &spec.exprs {
-            projected.push(eval(expr, row, &mut ecx)?);
-        }
-        let key = &projected[..spec.groups];
-        let hash = value::hash_row(key, 0);
-        let group = match groups.find(hash, key) {
-            Some(group) => group,
-            None => groups.add(hash, key, &spec.calls).0,
-        };
-        groups.feed(group, &projected, &spec.calls)?;
-    }
-    let mut out = RowBatch::new(spec.groups + spec.calls.iter().map(|c| c.partial).sum::<usize>());
-    for (mut row, states) in groups.drain(spec.calls.len()) {
-        for (call, state) in spec.calls.iter().zip(states) {
-            row.extend(call.finish_partial(state)?);
-        }
-        out.push_owned(row);
-    }
-    Ok(out)
+    spec.feed_rows(batch, &mut groups, &mut cx.eval())?;
+    spec.partial_states(groups)
 }
 
 #[derive(Serialize, Deserialize)]

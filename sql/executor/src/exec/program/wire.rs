@@ -209,6 +209,10 @@ fn convert(expr: &Expr, cx: &mut EvalCx<'_>, needs: &mut Needs) -> Result<Option
     if super::text_search::needs_catalog(expr, cx.functions.session) || compared_type(expr).is_some_and(|ty| !orders_alike(ty, needs)) {
         return Ok(None);
     }
+    // A leaseholder does not know the base type of a domain, and would count the trailing blanks.
+    if expr.ty().is_domain() && expr.ty().base() == DataType::BPCHAR {
+        return Ok(None);
+    }
     macro_rules! one {
         ($e:expr) => {
             match to_wire($e, cx, needs)? {

@@ -7,6 +7,7 @@ use std::ops::Range;
 use super::held::{Held, Rows as HeldRows, Taken};
 use super::sort::Order;
 use crate::error::{Result, SqlError};
+use crate::exec::batch::RowBatch;
 use crate::exec::columns::feed::Rows;
 use crate::exec::columns::grouping::{ByWords, Grouping};
 use crate::exec::columns::{ColumnBatch, is_plain, operand};
@@ -96,6 +97,34 @@ impl<'p> GroupSpec<'p> {
 }
 
 impl GroupSpec<'_> {
+    /// Feeds input rows to `groups`. Returns the memory that this has added.
+    pub(in crate::exec) fn feed_rows(&self, rows: &RowBatch, groups: &mut Groups, cx: &mut EvalCx<'_>) -> Result<usize> {
+        let (mut bytes, mut projected) = (0, Vec::new());
+        for row in rows.rows() {
+            projected.clear();
+            for expr in &self.exprs {
+                projected.push(crate::exec::eval::eval(expr, row, cx)?);
+            }
+            let key = &projected[..self.groups];
+            let hash = value::hash_row(key, 0);
+            let (group, added) = groups.find(hash, key).map_or_else(|| groups.add(hash, key, &self.calls), |group| (group, 0));
+            bytes += added + groups.feed(group, &projected, &self.calls)?;
+        }
+        Ok(bytes)
+    }
+
+    /// A row of `groups ++ partial states` for each group.
+    pub(in crate::exec) fn partial_states(&self, groups: Groups) -> Result<RowBatch> {
+        let mut output = RowBatch::new(self.groups + self.calls.iter().map(|call| call.partial).sum::<usize>());
+        for (mut row, states) in groups.drain(self.calls.len()) {
+            for (call, state) in self.calls.iter().zip(states) {
+                row.extend(call.finish_partial(state)?);
+            }
+            output.push_owned(row);
+        }
+        Ok(output)
+    }
+
     /// Whether groups can be fed from columns: calls get rows, and nothing has to be asked for.
     pub fn takes_columns(&self) -> bool {
         self.calls.iter().all(CallSpec::takes_rows) && self.exprs.iter().all(|expr| is_plain(expr))

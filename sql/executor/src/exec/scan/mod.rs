@@ -13,6 +13,7 @@
 //! An inverted index gives the keys of rows ([`terms`]). These rows are then read, locked and checked as points of the primary index. A vector
 //! index gives such keys a few at a time ([`nearest`]).
 
+pub(super) mod aligned_spans;
 pub mod bound;
 mod bucket_merge;
 mod buckets;
@@ -23,6 +24,7 @@ pub(super) mod locked;
 mod nearest;
 mod other_regions;
 mod pieces;
+pub(super) mod program_scan;
 pub mod ranges;
 pub(super) mod row_prefetch;
 mod skip_scan;

@@ -23,6 +23,13 @@ pub(super) enum Request {
     Jobs(meridian_sql_jobs::Assignment),
     /// For the node's backups, since cluster version 10. They define the answer.
     Backup(bytes::Bytes),
+    /// For the node's `FragmentWorker`, since cluster version 10. It defines the answer.
+    Fragment(bytes::Bytes),
+}
+
+/// The `FragmentEnvelope` of sessions. A node answers an empty body as undelivered.
+pub(in crate::session) fn fragment_request(message: Vec<u8>) -> Vec<u8> {
+    postcard::to_stdvec(&Request::Fragment(message.into())).unwrap_or_default()
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

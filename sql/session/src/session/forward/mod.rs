@@ -33,6 +33,7 @@ use meridian_txn::api::{CallFailure, FORWARDED_CALLS, NodeId};
 
 pub use self::backups::Backups;
 pub(super) use self::job_peers::JobPeers;
+pub(super) use self::message::fragment_request;
 use self::message::{Call, CallId, Outcome, Parameters, SessionState, Value};
 use self::output::ClientOutput;
 pub(super) use self::pauses::Pauses;

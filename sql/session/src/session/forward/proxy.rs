@@ -21,7 +21,7 @@ use super::output::{NoticeBuffer, ProxyOutput};
 use crate::cancel::{CancelToken, Reason};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError, SqlState};
-use crate::exec::{Asked, SystemTables};
+use crate::exec::{Asked, FragmentWorker, SystemTables};
 use crate::front::{self, NotificationStatement, Parsed};
 use crate::functions::SessionView;
 use crate::session::api::SessionStart;
@@ -130,17 +130,20 @@ struct Proxies {
     /// By gateway and process id.
     idle: Mutex<BTreeMap<(NodeId, i32), Box<Proxy>>>,
     arrivals: Mutex<Arrivals>,
+    fragments: FragmentWorker,
 }
 
 /// Answers other nodes for as long as this one lives. This future owns the proxy sessions, since they refer to the database.
 pub(in crate::session) async fn serve(db: Arc<Database>) {
     let arrivals = Mutex::new(Arrivals::new(db.kv.now().as_raw()));
-    let proxies = Arc::new(Proxies { db: db.clone(), idle: Mutex::default(), arrivals });
+    let fragments = FragmentWorker::new(db.kv.clone(), db.spill.anew());
+    let proxies = Arc::new(Proxies { db: db.clone(), idle: Mutex::default(), arrivals, fragments });
     db.kv.serve_calls(Arc::<Proxies>::downgrade(&proxies));
     loop {
         sleep(SWEEP_EVERY).await;
         proxies.idle.lock().retain(|_, proxy| proxy.used.elapsed() < IDLE_MAX);
         proxies.arrivals.lock().sweep(db.kv.now().as_raw());
+        proxies.fragments.cancel_abandoned();
         db.proxy_calls.stop(|call| call.polled.lock().elapsed() >= ABANDONED_AFTER);
     }
 }
@@ -157,6 +160,7 @@ impl CallHandler for Proxies {
             }
             Ok(Request::Jobs(assignment)) => postcard::to_stdvec(&self.db.jobs.answer(&assignment)),
             Ok(Request::Backup(message)) => return self.db.answer_backup_message(message).await,
+            Ok(Request::Fragment(message)) => return self.fragments.answer(&message).await,
             Err(_) => return Vec::new(),
         };
         answer.unwrap_or_else(|_| UNKNOWN.to_vec())

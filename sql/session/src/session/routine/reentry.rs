@@ -124,6 +124,10 @@ impl ExecutorFunctions for Caller<'_> {
         self.session.env.functions.monitor()
     }
 
+    fn fragment_envelope(&self) -> Option<crate::exec::FragmentEnvelope> {
+        self.session.env.functions.fragment_envelope()
+    }
+
     fn newer_catalog(&self) -> Option<&Arc<CatalogSnapshot>> {
         self.session.env.functions.newer_catalog()
     }

@@ -12,6 +12,7 @@ mod deadlocks;
 mod derived;
 mod foreign_keys;
 mod forwarded_calls;
+mod fragments;
 mod index_builds;
 mod large_values;
 mod layout;
@@ -97,7 +98,7 @@ pub const ON_REQUEST: [(&str, Constructor); 6] = [
 ];
 
 /// More scenarios that run only by name. The length of [`ON_REQUEST`] is part of its released type.
-const MORE_ON_REQUEST: [(&str, Constructor); 13] = [
+const MORE_ON_REQUEST: [(&str, Constructor); 14] = [
     ("regional_tenants", regional_tenants::new),
     ("regional_keys", regional_keys::new),
     ("regional_payments", regional_payments::new),
@@ -111,6 +112,7 @@ const MORE_ON_REQUEST: [(&str, Constructor); 13] = [
     ("row_ttl", row_ttl::new),
     ("change_streams", change_streams::new),
     ("stream_events", stream_events::new),
+    ("fragments", fragments::new),
 ];
 
 /// Every scenario that can be asked for by name.
