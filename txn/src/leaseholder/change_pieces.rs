@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use meridian_clock::{Timestamp, heavy};
 use meridian_storage::mvcc::change_log::Kind;
-use meridian_storage::{Batch, Key, Span};
+use meridian_storage::{Batch, Key, Span, StorageError};
 
 use super::range::{After, Blocked, RangeState};
 use super::write::{Evaluated, Outcome};
@@ -25,6 +25,12 @@ const EXPIRY_MARGIN: Duration = Duration::from_secs(3 * 24 * 3600);
 /// Expired pieces that one proposal removes.
 const EXPIRED_MAX: usize = 4096;
 
+/// A stored piece is its time, and an LZ4 block with its length in front.
+fn decode_piece(stored: &[u8]) -> Result<Bytes, StorageError> {
+    let bytes = lz4_flex::block::decompress_size_prepended(stored.get(TIME_BYTES..).unwrap_or_default());
+    bytes.map(Bytes::from).map_err(|error| StorageError::Corruption(format!("change record: {error}")))
+}
+
 impl Leaseholders {
     /// See `ChangeStore::retention`.
     pub(crate) fn change_retention(&self) -> Duration {
@@ -32,7 +38,8 @@ impl Leaseholders {
     }
 
     pub(super) fn put_piece(&self, batch: &mut Batch, (key, attempt, number): &PieceId, bytes: &[u8]) {
-        Kind::Piece.put(batch, (key, *attempt, *number), &[&self.clock.now().latest.as_raw().to_be_bytes(), bytes].concat());
+        let (time, block) = (self.clock.now().latest.as_raw().to_be_bytes(), lz4_flex::block::compress_prepend_size(bytes));
+        Kind::Piece.put(batch, (key, *attempt, *number), &[&time[..], &block].concat());
     }
 
     pub(super) fn try_write_pieces(&self, state: &Arc<RangeState>, pieces: &[(PieceId, Option<Bytes>)]) -> Result<Outcome, Blocked> {
@@ -53,8 +60,9 @@ impl Leaseholders {
             let mut found = Vec::with_capacity(pieces.len());
             for id @ (key, attempt, number) in pieces {
                 state.admit(&state.lock(), key)?;
-                let stored = Kind::Piece.get(self.reader(), (key, *attempt, *number))?.filter(|stored| stored.len() >= TIME_BYTES);
-                found.extend(stored.map(|stored| (id.clone(), stored.slice(TIME_BYTES..))));
+                if let Some(stored) = Kind::Piece.get(self.reader(), (key, *attempt, *number))? {
+                    found.push((id.clone(), decode_piece(&stored)?));
+                }
             }
             Ok(Response::Pieces(found))
         };
