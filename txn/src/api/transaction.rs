@@ -44,7 +44,7 @@ pub trait KvTxn: Send {
     }
     /// Starts a statement: reads see all that was written before it. READ COMMITTED takes a fresh snapshot here.
     fn begin_statement(&mut self);
-    /// Nobody has been told anything that was read yet: the snapshot is taken now, and not when the transaction began.
+    /// Takes the snapshot now instead of at the start of the transaction. The caller must not have returned any read result yet.
     fn look_now(&mut self) {}
     /// Locks keys that should be absent, and tells whether they exist. The locks protect nothing else, so the commit may take no trip for them.
     async fn lock_absent(&mut self, keys: &[Key], lock: Locking) -> Result<Vec<Got>, KvError> {
@@ -169,7 +169,7 @@ pub trait KvTxn: Send {
     fn rely_on(&mut self, known: &Arc<[Known]>, whole: Option<&Known>, at: Timestamp) {
         let _ = (known, whole, at);
     }
-    /// The caller takes it that `known` is so at the snapshot, and goes on, while whoever leads the range of that key is asked. `false`: that is not possible here, read it.
+    /// The caller assumes that `known` holds at the snapshot, and continues while the leaseholder checks it. On `false`, the caller must read the key instead.
     /// Until [`KvTxn::confirm`] has said that it was right, nothing that rests on it may be told to anybody.
     fn presume(&mut self, known: &Known) -> bool {
         let _ = known;
