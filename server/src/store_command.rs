@@ -85,7 +85,7 @@ fn run_with(command: &StoreCommand, keys: &Keyring) -> Result<bool> {
     crate::permissions::create_files_for_owner_only();
     match command {
         StoreCommand::Check(StoreDir { data_dir }) => {
-            let aside = rocks::aside(data_dir)?.filter(|aside| is_unused(data_dir, keys) && aside.exists());
+            let aside = rocks::aside(data_dir)?.filter(|aside| is_unused(data_dir, keys).is_ok_and(|unused| unused) && aside.exists());
             if let Some(aside) = &aside {
                 println!("The store of this node was damaged and put aside. This is {}:", aside.display());
             }
@@ -105,7 +105,7 @@ fn accept_loss(dir: &Path, keys: &Keyring) -> Result<()> {
     if let Some(aside) = rocks::aside(dir)? {
         // A missing key ends the command before it changes anything.
         rocks::examine_with(&aside, keys)?;
-        if !is_unused(dir, keys) {
+        if !is_unused(dir, keys).with_context(|| format!("opening the store that replaced {}", aside.display()))? {
             bail!(
                 "this node has joined the cluster as a new one since its store was put aside in {}: the others have given it everything. To get at the old store, copy it \
                  to another directory",
@@ -134,11 +134,17 @@ fn accept_loss(dir: &Path, keys: &Keyring) -> Result<()> {
 }
 
 /// Whether the directory has no store yet, or one that belongs to no cluster.
-fn is_unused(dir: &Path, keys: &Keyring) -> bool {
-    match RocksEngine::open_to_look_with(dir, &RocksOptions::default(), keys) {
-        Ok(engine) => matches!(Store::ident(&engine), Ok(None)),
-        Err(_) => !dir.join("STORE").exists(),
+fn is_unused(dir: &Path, keys: &Keyring) -> Result<bool> {
+    let identity = match std::fs::read_to_string(dir.join("STORE")) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(true),
+        read => read?,
+    };
+    // The node stopped while it created this store, which has no data and may have no database to open.
+    if identity.lines().any(|line| line == "state creating") {
+        return Ok(true);
     }
+    let engine = RocksEngine::open_to_look_with(dir, &RocksOptions::default(), keys)?;
+    Ok(Store::ident(&engine)?.is_none())
 }
 
 struct Found {

@@ -6,6 +6,7 @@ use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use meridian_storage::rocks::{self, RocksEngine, RocksOptions};
 use meridian_tests::bank::{Bank, connect};
 use meridian_tests::process::{LocalCluster, Scratch, Server, ServerOptions, binary, port, rpc_address, wait_replicated, wait_until};
 
@@ -149,6 +150,33 @@ async fn a_damaged_majority_founds_nothing_and_goes_on_with_what_is_left() -> Re
     sql.execute("INSERT INTO orders VALUES (1000, 'after')", &[]).await?;
     let rows: i64 = sql.query_one("SELECT count(*) FROM orders", &[]).await?.get(0);
     ensure!(rows == 201, "{rows} rows");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn accept_loss_restores_the_old_store_if_its_replacement_is_incomplete() -> Result<()> {
+    let scratch = Scratch::new("incomplete")?;
+    let mut server = Server::start_ready(ServerOptions::single(scratch.path(), port(352)))?;
+    client(&server.url()).await?.batch_execute("CREATE TABLE orders AS SELECT 7 AS id").await?;
+    server.kill()?;
+    let data = scratch.path().join("data");
+    rocks::set_aside(&data)?;
+
+    // The lock interrupts the creation after the identity file and before the database, as a kill can.
+    let lock = std::fs::File::open(&data)?;
+    lock.lock()?;
+    ensure!(RocksEngine::open(&data, &RocksOptions::default()).is_err());
+    ensure!(data.join("STORE").exists() && !data.join("rocks").exists());
+    let (while_locked, locked_output) = store("accept-loss", &data)?;
+    drop(lock);
+
+    let (said, output) = store("accept-loss", &data)?;
+    ensure!(output.status.success() && said.contains("is back in its place"), "{said}");
+    ensure!(!locked_output.status.success() && while_locked.contains("in use by another process"), "{while_locked}");
+    server.restart()?;
+    server.wait_ready(Duration::from_secs(30))?;
+    let id: i32 = client(&server.url()).await?.query_one("SELECT id FROM orders", &[]).await?.get(0);
+    ensure!(id == 7, "{id}");
     Ok(())
 }
 
