@@ -1,6 +1,6 @@
 //! Compiles our C++ sources against the headers of the RocksDB that `librocksdb-sys` builds.
 
-const SOURCES: [&str; 3] = ["src/rocks/encrypted_env.cc", "src/rocks/metered_env.cc", "src/rocks/table_counts.cc"];
+const SOURCES: [&str; 4] = ["src/rocks/encrypted_env.cc", "src/rocks/ingest.cc", "src/rocks/metered_env.cc", "src/rocks/table_counts.cc"];
 
 fn main() -> Result<(), std::env::VarError> {
     SOURCES.iter().for_each(|source| println!("cargo::rerun-if-changed={source}"));

@@ -186,6 +186,14 @@ thresholds! {
     INLINE_BYTES: usize = 8 << 10, 32;
     /// Rows of the first batch of a load. More rows make it a bulk load.
     BULK_LOAD_ROWS: usize = 4096, 4;
+    /// Bytes of rows or index entries from which new storage is ingested.
+    INGEST_LOAD_BYTES: usize = 4 << 20, 256;
+    /// Approximate bytes of one ingested file, before compression.
+    INGEST_FILE_BYTES: usize = 4 << 20, 8 << 10;
+    /// Bytes below which a store writes such a batch to its memtable.
+    INGEST_FILE_BYTES_MIN: u64 = 256 << 10, 4 << 10;
+    /// Ingested bytes after which a load on several nodes begins another range.
+    INGEST_RANGE_BYTES: usize = 128 << 20, 1 << 20;
     /// Keys up to which a writer searches its known entries one by one, instead of hashing them.
     LINEAR_KNOWN_KEYS: usize = 16, 1;
     /// Rows of trigger events that are collected before they count against `work_mem`.

@@ -234,6 +234,10 @@ pub trait RangeReplica: Send + Sync + fmt::Debug {
     fn propose_urgent(&self, lease: &Lease, command: Command) -> BoxFuture<'static, Result<Applied, ProposeError>> {
         self.propose(lease, command)
     }
+    /// [`RangeReplica::propose`] of a command that only puts versions, ascending by key. Each replica may ingest them as a file.
+    fn propose_ingest(&self, lease: &Lease, command: Command) -> BoxFuture<'static, Result<Applied, ProposeError>> {
+        self.propose(lease, command)
+    }
     /// Splits the range so that a new range begins at `key`. No-op if one begins there already.
     async fn split(&self, key: Key) -> Result<(), AdminError>;
     /// Moves the lease to the replica on `to`, handing over locks and timestamp cache (L3).

@@ -109,6 +109,9 @@ impl Engine for ColdEngine {
     fn apply(&self, batch: &Batch) -> Result<()> {
         self.engine.apply(batch)
     }
+    fn ingest(&self, rows: &Batch) -> Result<()> {
+        self.engine.ingest(rows)
+    }
     fn flush(&self) -> Result<()> {
         self.engine.flush()
     }

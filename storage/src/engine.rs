@@ -9,6 +9,8 @@
 //!   moment at or after the last flush, *all of it at the same moment*, each batch wholly there or wholly absent, and the
 //!   replica replays the Raft log from the applied index it finds in [`Space::Meta`].
 //!
+//! The exception is [`Engine::ingest`], whose rows may be durable before earlier applies are.
+//!
 //! So a Raft log may be cut only below the applied index that a completed flush covers.
 
 use std::time::Duration;
@@ -85,6 +87,15 @@ impl Batch {
             BatchOp::DeleteRange { start, end, .. } => start.len() + end.len(),
         };
         self.ops.iter().map(|op| of(op) as u64).sum()
+    }
+    /// Its keys and values, if it only puts into [`Space::Data`].
+    pub(crate) fn data_puts(&self) -> Option<Vec<(&[u8], &[u8])>> {
+        let mut puts = Vec::with_capacity(self.ops.len());
+        for op in &self.ops {
+            let BatchOp::Put { space: Space::Data, key, value } = op else { return None };
+            puts.push((&key[..], &value[..]));
+        }
+        Some(puts)
     }
     /// Whether nothing would change.
     pub fn is_empty(&self) -> bool {
@@ -228,6 +239,11 @@ pub trait Engine: Reader + std::fmt::Debug + 'static {
     /// Writes applied state: readable now, durable after [`Engine::flush`]. What the log accepted must be able to take effect, so
     /// a disk that fills up refuses appends long before applies.
     fn apply(&self, batch: &Batch) -> Result<()>;
+    /// [`Engine::apply`] for puts into [`Space::Data`] with ascending keys. An engine may store them as a file of their own, which is durable at once,
+    /// ahead of what was applied before. Only a flush makes that certain.
+    fn ingest(&self, rows: &Batch) -> Result<()> {
+        self.apply(rows)
+    }
     /// Makes every `apply` that returned before this call durable.
     fn flush(&self) -> Result<()>;
     /// Looks after what the engine keeps. Called every few seconds, with the time since the last call.

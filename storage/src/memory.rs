@@ -6,6 +6,7 @@
 //! ```text
 //!   append ──▶ visible Log   ──sync──▶ durable Log
 //!   apply  ──▶ visible rest  ──flush─▶ durable rest
+//!   ingest ──▶ visible and durable Data, at any size
 //!   crash:     durable Log  + a random prefix of the unsynced appends (a torn tail is cut at a batch, as a WAL's recovery does)
 //!              durable rest + a random prefix of the unflushed applies (a background flush may have come by at any batch)
 //! ```
@@ -83,6 +84,7 @@ struct Counters {
     flushes: u64,
     bytes_appended: u64,
     bytes_applied: u64,
+    ingested_bytes: u64,
     writes_refused: u64,
 }
 
@@ -327,6 +329,20 @@ impl Engine for MemoryEngine {
         Ok(())
     }
 
+    fn ingest(&self, rows: &Batch) -> Result<()> {
+        debug_assert!(rows.data_puts().is_some_and(|puts| puts.is_sorted_by(|a, b| a.0 < b.0)), "only ascending versions are ingested");
+        self.before(DiskOp::Apply)?;
+        let mut state = self.state.write();
+        state.alive()?;
+        state.write_visible(rows);
+        write(&mut state.durable, rows);
+        // An earlier deletion may still be unflushed, and must not outlast these rows.
+        state.unflushed.push(rows.clone());
+        state.counters.ingested_bytes += rows.bytes();
+        self.changed_keys.note(rows);
+        Ok(())
+    }
+
     fn changed_keys(&self) -> Option<&ChangedKeys> {
         Some(&self.changed_keys)
     }
@@ -366,6 +382,7 @@ impl Engine for MemoryEngine {
             ("flushes", c.flushes),
             ("bytes_appended", c.bytes_appended),
             ("bytes_applied", c.bytes_applied),
+            ("ingested_bytes_total", c.ingested_bytes),
             ("writes_refused", c.writes_refused),
             ("used_bytes", state.used),
             ("free_bytes", state.capacity.map_or(u64::MAX, |c| c.saturating_sub(state.used))),

@@ -111,7 +111,8 @@ impl Node {
         let system = System::new(node.clone());
         let (versions, pieces) =
             (leaseholders.clone().collect_garbage(period, protection.clone(), system.clone()), leaseholders.clone().expire_pieces());
-        on.tasks.spawn(async move { _ = futures::future::join(versions, pieces).await });
+        let storage = node.gateway.clone().clean_abandoned_storage(system.clone());
+        on.tasks.spawn(async move { _ = futures::future::join3(versions, pieces, storage).await });
         on.tasks.spawn(protection.keep(id, system, clock));
         node
     }
@@ -223,18 +224,11 @@ impl Kv for Node {
     }
 
     async fn clear(&self, span: Span, since: Timestamp) -> Result<bool, KvError> {
-        let (router, horizon) = (&self.gateway.router, self.gateway.protection.last_horizon());
+        let horizon = self.gateway.protection.last_horizon();
         if since >= horizon {
             return Ok(false);
         }
-        let mut rest = Some(span);
-        while let Some(span) = rest {
-            match router.ask(&span.start.clone(), &router.system_header(), &Request::Clear { span, horizon }).await? {
-                Response::Resolved(left) => rest = left,
-                other => return Err(unexpected(&other)),
-            }
-        }
-        Ok(true)
+        self.gateway.clear(span, horizon).await.map(|()| true)
     }
 
     async fn ranges(&self, span: Span) -> Result<Vec<RangeInfo>, KvError> {

@@ -370,6 +370,8 @@ pub enum Request {
     ReadPieces { pieces: Vec<PieceId> },
     /// The commit entries in `span` above the position `after`, up to the header's timestamp, which is past (O3).
     PollCommits { span: Span, after: Timestamp },
+    /// Writes versions into new storage, ascending by key (Y2, Y4). Each batch has an attempt id of its own. Answered with `Committed`.
+    Load { entries: Vec<(Key, Bytes)> },
 }
 
 impl Request {
@@ -395,6 +397,7 @@ impl Request {
             Request::Scan(scan) => scan.lock.is_some(),
             Request::OnePhase { .. } | Request::CheckedOnePhase { .. } | Request::Intents { .. } | Request::Fill { .. } => true,
             Request::Spill { .. } | Request::BoundedOnePhase { .. } | Request::Export(_) | Request::Ingest { .. } => true,
+            Request::Load { .. } => true,
             _ => false,
         }
     }

@@ -52,6 +52,16 @@ pub enum Mechanism {
     LeafOwnWrites,
     /// E4: the gateway runs a fragment whose node has not answered. Off: it goes without those rows.
     FragmentRetry,
+    /// Y1: a replica flushes the mark of a snapshot, and a checksum entry, before it ingests a file. Off: the file may be durable without them.
+    FlushBeforeIngest,
+    /// Y2: ingested rows lie above the closed timestamp and all reads. Off: they get the timestamp at which their transaction began.
+    IngestTimestamp,
+    /// Y3: a transaction reads its ingested rows above its snapshot. Off: at its snapshot.
+    IngestedReads,
+    /// Y4: the leaseholder refuses an ingested key that has a version. Off: it writes another version.
+    IngestedDuplicates,
+    /// Y5: a commit deletes the owner record of its new storage, unless cleanup has changed that. Off: it deletes it in any state.
+    StorageOwner,
 }
 
 impl Mechanism {
@@ -78,6 +88,11 @@ impl Mechanism {
         Mechanism::LeafReads,
         Mechanism::LeafOwnWrites,
         Mechanism::FragmentRetry,
+        Mechanism::FlushBeforeIngest,
+        Mechanism::IngestTimestamp,
+        Mechanism::IngestedReads,
+        Mechanism::IngestedDuplicates,
+        Mechanism::StorageOwner,
     ];
 
     /// All of them.

@@ -3,10 +3,14 @@
 //! Commands become one engine batch per round, with the applied position and the request window in the same batch, so that applied state
 //! is of one moment wherever a crash cuts. Applied state is not synced: after a crash it is that of some earlier moment, and the log is
 //! replayed from the position found there.
+//!
+//! **(Y1) An ingested file may be durable ahead of that position.** Commands are blind writes, so the replay ends in the same state, and no read uses
+//! the rows before. Only a replayed checksum entry would see them early. So the replica flushes between such an entry and the next file.
 
 use std::sync::Arc;
 
 use meridian_clock::Timestamp;
+use meridian_clock::controls::Mechanism;
 use meridian_storage::engine::{Batch, StorageError};
 use meridian_storage::mvcc;
 use raft::prelude::{ConfChangeV2, Entry, EntryType};
@@ -24,6 +28,8 @@ use crate::api::{AdminError, Applied, INITIAL_TERM, LogIndex, RangeDescriptor, R
 /// A round of applying that the engine has yet to take.
 #[derive(Default)]
 pub(crate) struct Staged {
+    /// Rows to ingest before `batch` is applied.
+    ingested: Batch,
     batch: Batch,
     done: Vec<(Waiter, Applied)>,
     after: After,
@@ -55,8 +61,8 @@ impl Replica {
                 tracing::error!(range = %self.range, replica = %self.id, %error, "entry could not be applied: the replica stops");
                 return self.stop();
             }
-            // Changes of the range take effect before the next entry is looked at.
-            if !matches!(staged.after, After::Nothing) {
+            // Changes of the range take effect before the next entry is looked at. Ingested rows are a round of their own.
+            if !matches!(staged.after, After::Nothing) || !staged.ingested.is_empty() || self.to_apply.front().is_some_and(is_ingested) {
                 if !self.commit_staged(std::mem::take(&mut staged), fx) {
                     return;
                 }
@@ -80,7 +86,7 @@ impl Replica {
     }
 
     fn apply_entry(&mut self, entry: Entry, staged: &mut Staged, fx: &mut Effects) -> Result<(), StorageError> {
-        let (index, term) = (entry.index, entry.term);
+        let (index, term, is_ingested) = (entry.index, entry.term, is_ingested(&entry));
         self.applied.index = index;
         self.applied.term = term;
         let waiter = self.pending.remove(&index).and_then(|Pending { term: proposed, waiter }| {
@@ -107,7 +113,11 @@ impl Replica {
                 Payload::Command(command, _) => {
                     let fresh = self.is_fresh(command.request, &mut staged.batch)?;
                     if fresh {
-                        staged.batch.extend(command.batch);
+                        if is_ingested {
+                            staged.ingested = command.batch
+                        } else {
+                            staged.batch.extend(command.batch)
+                        }
                         self.applied.closed = self.applied.closed.max(command.closed);
                     }
                     Some(fresh)
@@ -147,12 +157,24 @@ impl Replica {
         Ok(is_fresh)
     }
 
+    fn write_staged(&mut self, staged: &mut Staged) -> Result<(), StorageError> {
+        let engine = &self.ctx.engine;
+        if !staged.ingested.is_empty() {
+            if self.has_unflushed_checksum && !Mechanism::FlushBeforeIngest.is_off() {
+                on_disk(|| engine.flush())?;
+                self.has_unflushed_checksum = false;
+            }
+            on_disk(|| engine.ingest(&staged.ingested).map(|()| staged.ingested = Batch::new()))?;
+        }
+        let apply = || engine.apply(&staged.batch);
+        if staged.batch.bytes() >= LARGE_BATCH { on_disk(apply) } else { apply() }
+    }
+
     /// Hands the round to the engine and does what follows from it. `false`: the disk is full, the round waits.
     fn commit_staged(&mut self, mut staged: Staged, fx: &mut Effects) -> bool {
         let position = Position { index: self.applied.index, term: self.applied.term };
         layout::put_applied(&mut staged.batch, self.range, &self.applied);
-        let apply = || self.ctx.engine.apply(&staged.batch);
-        match if staged.batch.bytes() >= LARGE_BATCH { on_disk(apply) } else { apply() } {
+        match self.write_staged(&mut staged) {
             Ok(()) => {}
             Err(StorageError::DiskFull(_)) => {
                 self.ctx.set_disk_full(true);
@@ -214,7 +236,9 @@ impl Replica {
             AdminCommand::Checksum { request, reply_to } => {
                 // The state before this entry: what is staged must be in the engine first.
                 layout::put_applied(&mut staged.batch, self.range, &self.applied);
-                match self.ctx.engine.apply(&staged.batch) {
+                let written = self.write_staged(staged);
+                self.has_unflushed_checksum = true;
+                match written {
                     Ok(()) => staged.batch = Batch::new(),
                     // No answer from here this time.
                     Err(StorageError::DiskFull(_)) => return Ok(true),
@@ -301,6 +325,10 @@ impl Replica {
             self.handle_own_removal(before.as_deref(), descriptor.next_replica, fx);
         }
     }
+}
+
+fn is_ingested(entry: &Entry) -> bool {
+    entry.get_entry_type() == EntryType::EntryNormal && entry.data.first() == Some(&codec::INGESTED)
 }
 
 fn answer(waiter: Waiter, applied: Applied, range: crate::api::RangeId) {

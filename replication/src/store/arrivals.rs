@@ -16,6 +16,8 @@
 //! **Whose rows they are.** A snapshot wipes only keys that its range holds in the map at that moment. What was there may reach further than what comes: the range
 //! has been split since. That wider span stays the range's until it is wiped, and the mark names the new span alone. From then on a neighbour may take the rest.
 //!
+//! **Versions are ingested** as files, if they fill one. Those are durable at once, so the mark is flushed before the first (Y1).
+//!
 //! **The right half of a split** that only waits for its flush needs no snapshot: it refuses one, and answers its leader soon.
 
 use std::collections::BTreeMap;
@@ -24,6 +26,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use meridian_clock::controls::Mechanism;
 use meridian_storage::engine::{Batch, Space};
 use meridian_storage::{Span, mvcc};
 use parking_lot::Mutex;
@@ -44,6 +47,9 @@ use crate::transport::Handler;
 const ABANDONED: Duration = Duration::from_secs(60);
 /// So soon if its sender has fallen silent altogether or is a new process: until then the replica hears of no other leader.
 const ORPHANED: Duration = Duration::from_secs(1);
+
+/// An ingested file has about so many pieces.
+const PIECES_PER_FILE: u64 = 16;
 
 /// The snapshots on their way in, by range.
 #[derive(Debug)]
@@ -78,6 +84,9 @@ struct Incoming {
     descriptor: RangeDescriptor,
     next: u64,
     crc: crc32fast::Hasher,
+    /// Versions that wait for their file, and their bytes.
+    versions: (Batch, u64),
+    has_ingested: bool,
     /// When the last piece came.
     at: Instant,
     _permit: OwnedSemaphorePermit,
@@ -246,8 +255,18 @@ impl SnapshotReceiver {
         }
         tracing::debug!(node = %ctx.node, %range, %from, "a snapshot begins");
         let incarnation = ctx.peers.peer(from).incarnation();
-        let incoming =
-            Incoming { from, incarnation, replica: to, descriptor, next: 0, crc: crc32fast::Hasher::new(), at: Instant::now(), _permit };
+        let incoming = Incoming {
+            from,
+            incarnation,
+            replica: to,
+            descriptor,
+            next: 0,
+            crc: crc32fast::Hasher::new(),
+            versions: Default::default(),
+            has_ingested: false,
+            at: Instant::now(),
+            _permit,
+        };
         ctx.arrivals.put_back(range, Box::new(incoming));
         Ok(())
     }
@@ -308,9 +327,10 @@ impl SnapshotReceiver {
             Space::Meta => vec![(space, layout::carried_bounds(range))],
             Space::Log => return Err("a snapshot has no log".into()),
         };
-        if !bounds.iter().any(|(of, (lower, upper))| *of == space && pairs.iter().all(|(key, _)| lower <= key && key < upper)) {
+        let has_all = |(lower, upper): &(Bytes, Bytes)| pairs.iter().all(|(key, _)| lower <= key && key < upper);
+        let Some((_, within)) = bounds.iter().find(|(of, within)| *of == space && has_all(within)) else {
             return Err(format!("{range}: a key outside the span"));
-        }
+        };
         feed(&mut incoming.crc, space, &pairs);
         incoming.next += 1;
         incoming.at = Instant::now();
@@ -318,7 +338,24 @@ impl SnapshotReceiver {
         for (key, value) in pairs {
             batch.put(space, key, value);
         }
-        self.0.engine.apply(&batch).map_err(|e| e.to_string())
+        if space != Space::Data || *within != mvcc::engine_span(&incoming.descriptor.span) {
+            return self.0.engine.apply(&batch).map_err(|e| e.to_string());
+        }
+        incoming.versions.1 += batch.bytes();
+        incoming.versions.0.extend(batch);
+        if incoming.versions.1 < PIECES_PER_FILE * self.0.config.snapshot_chunk_bytes as u64 {
+            return Ok(());
+        }
+        if !incoming.has_ingested && !Mechanism::FlushBeforeIngest.is_off() {
+            self.0.engine.flush().map_err(|e| e.to_string())?;
+        }
+        incoming.has_ingested = true;
+        self.write_versions(incoming).map(|()| incoming.versions = Default::default())
+    }
+
+    fn write_versions(&self, incoming: &Incoming) -> Result<(), String> {
+        let (engine, (versions, _)) = (&self.0.engine, &incoming.versions);
+        if incoming.has_ingested { engine.ingest(versions) } else { engine.apply(versions) }.map_err(|e| e.to_string())
     }
 
     async fn abort(&self, from: NodeId, range: RangeId, to: ReplicaId) {
@@ -360,6 +397,7 @@ impl SnapshotReceiver {
         if incoming.crc.clone().finalize() != crc {
             return Err(format!("{range}: the checksum differs"));
         }
+        on_disk(|| self.write_versions(incoming))?;
         let mut batch = Batch::new();
         layout::put_record(&mut batch, incoming.replica, &incoming.descriptor);
         layout::put_applied(&mut batch, range, applied);

@@ -3,6 +3,7 @@
 //! ```text
 //!   entry   := 0x01 command | 0x02 admin (postcard)            (an empty entry is Raft's own)
 //!            | 0x03 a command's entry, see `compression`
+//!            | 0x04 an entry of kind 1 or 3 whose rows are ingested     (from cluster version 10)
 //!   command := request u128 ‖ closed u64 ‖ op*
 //!   op      := (kind | space << 4) u8 ‖ len key ‖ [len value]    lengths are LEB128
 //!            | (3 | space << 4) u8 ‖ many puts, see `runs`
@@ -24,6 +25,7 @@ use crate::api::{Command, RangeDescriptor, RangeId, ReplicaDescriptor, ReplicaId
 const COMMAND: u8 = 1;
 const ADMIN: u8 = 2;
 pub(super) const COMPRESSED: u8 = 3;
+pub(super) const INGESTED: u8 = 4;
 /// The kind of an operation that is a run of puts.
 const RUN: u8 = 3;
 
@@ -195,7 +197,10 @@ pub(crate) fn decode_payload(data: Vec<u8>) -> Result<Payload, StorageError> {
     if input.is_empty() {
         return Ok(Payload::Empty);
     }
-    if input[0] == COMPRESSED {
+    if input[0] == INGESTED {
+        input.advance(1);
+    }
+    if input.first() == Some(&COMPRESSED) {
         input = decompress(input.slice(1..))?;
     }
     match input.try_get_u8().map_err(|_| corrupt("compressed entry: empty"))? {

@@ -294,16 +294,19 @@ impl ReplicaHandle {
         }
     }
 
-    fn send_proposal(&self, lease: &Lease, command: Command, is_urgent: bool) -> BoxFuture<'static, Result<Applied, ProposeError>> {
+    fn send_proposal(&self, lease: &Lease, command: Command, mode: ProposalMode) -> BoxFuture<'static, Result<Applied, ProposeError>> {
         let kind = ProposalKind::of(&command.batch);
-        let payload = match codec::encode_command(&command, lease.span_epoch) {
+        let mut payload = match codec::encode_command(&command, lease.span_epoch) {
             Ok(payload) if payload.len() <= MAX_COMMAND_BYTES => compress(payload, &command.batch, self.version.get()),
             Ok(_) => return futures::future::ready(Err(ProposeError::Overloaded(self.range))).boxed(),
             Err(error) => return futures::future::ready(Err(error.into())).boxed(),
         };
+        if mode == ProposalMode::Ingest && self.version.allows(meridian_storage::Version::LARGE_CLUSTERS) {
+            payload.insert(0, codec::INGESTED);
+        }
         let span = Span::child("raft.replicate", SpanKind::Internal).with_number("meridian.range.id", self.range.0);
         let (done, answer) = oneshot::channel();
-        let request = Request::Propose { term: lease.term, payload, kind, is_urgent, done };
+        let request = Request::Propose { term: lease.term, payload, kind, is_urgent: mode == ProposalMode::Urgent, done };
         // Sent before the future is first polled, so that one caller's proposals keep their order.
         match self.worker.try_send(WorkerMessage::Request { range: self.range, request: request.traced_by(&span) }) {
             Ok(()) => {}
@@ -317,6 +320,14 @@ impl ReplicaHandle {
         }
         .boxed()
     }
+}
+
+/// The method of [`RangeReplica`] that a command came through.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ProposalMode {
+    Plain,
+    Urgent,
+    Ingest,
 }
 
 #[async_trait]
@@ -382,11 +393,15 @@ impl RangeReplica for ReplicaHandle {
     }
 
     fn propose(&self, lease: &Lease, command: Command) -> BoxFuture<'static, Result<Applied, ProposeError>> {
-        self.send_proposal(lease, command, false)
+        self.send_proposal(lease, command, ProposalMode::Plain)
     }
 
     fn propose_urgent(&self, lease: &Lease, command: Command) -> BoxFuture<'static, Result<Applied, ProposeError>> {
-        self.send_proposal(lease, command, true)
+        self.send_proposal(lease, command, ProposalMode::Urgent)
+    }
+
+    fn propose_ingest(&self, lease: &Lease, command: Command) -> BoxFuture<'static, Result<Applied, ProposeError>> {
+        self.send_proposal(lease, command, ProposalMode::Ingest)
     }
 
     async fn split(&self, key: Key) -> Result<(), AdminError> {

@@ -149,6 +149,8 @@ pub(crate) struct Replica {
     pub(super) to_apply: VecDeque<Entry>,
     /// Applied in memory, refused by a full disk: retried before anything else is applied.
     pub(super) staged: Option<Staged>,
+    /// It has applied a checksum entry, and has not flushed for an ingestion since (Y1).
+    pub(super) has_unflushed_checksum: bool,
     /// Where the members are, those of the descriptor and those that wrote to us.
     pub(super) nodes: BTreeMap<u64, NodeId>,
     /// What keeps it from voting.
@@ -220,6 +222,7 @@ impl Replica {
             sampled_entries: Vec::new(),
             to_apply: VecDeque::new(),
             staged: None,
+            has_unflushed_checksum: false,
             nodes: BTreeMap::new(),
             binding: Binding::default(),
             leadership: Leadership::default(),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::{BoxFuture, OptionFuture, try_join_all};
+use futures::future::{BoxFuture, try_join_all};
 use futures::stream::{FuturesOrdered, TryStreamExt};
 use meridian_clock::{Timestamp, heavy};
 use meridian_replication::api::NodeInfo;
@@ -18,7 +18,6 @@ use meridian_storage::{Key, Span, Version};
 use meridian_txn::api::NodeId;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -33,10 +32,10 @@ use super::spans::SpanSet;
 use super::target::{Target, TimelineChoice, to_json};
 use super::{Cluster, in_task, residency, with_retries};
 
-/// A batch of rows ends after this many bytes, and at the border of a range.
-const BATCH_BYTES: usize = 1 << 20;
+/// A batch of rows becomes one file of each replica. It ends after this many bytes, and at the border of a range.
+const BATCH_BYTES: usize = 3 << 20;
 /// Batches that the merge may be ahead of the writes.
-const PARALLEL_BATCHES: usize = 8;
+const PARALLEL_BATCHES: usize = 4;
 /// A share has at least so many chunks' worth of files.
 const SHARE_CHUNKS_MIN: usize = 2;
 /// How often a node is asked how far it has come, and how long it has to answer.
@@ -207,8 +206,7 @@ async fn write_share(source: ShareSource, share: Arc<Share>) -> Result<()> {
     // Each ends with the key at which the next batch begins.
     let mut writes: FuturesOrdered<BoxFuture<'static, Result<Key>>> = FuturesOrdered::new();
     let _stay = heavy::stay().await;
-    // The end of the last batch's range, and a channel that closes when that batch is written.
-    let (mut next, mut previous) = (rows.next().await?, None::<(Option<&Key>, oneshot::Receiver<()>)>);
+    let mut next = rows.next().await?;
     while let Some((first, _)) = &next {
         let (border, mut bytes) = (borders.get(borders.partition_point(|border| border <= first)), 0);
         let mut batch: Vec<(Key, Option<Bytes>)> = Vec::new();
@@ -218,14 +216,7 @@ async fn write_share(source: ShareSource, share: Arc<Share>) -> Result<()> {
             next = rows.next().await?;
         }
         let (kv, end) = (cluster.kv().clone(), next.as_ref().map_or(Key::from_static(KEY_MAX), |(key, _)| Key::copy_from_slice(key)));
-        // A range gets its batches in order: the engine's new files then do not overlap, and need no compaction.
-        let (written, is_written) = oneshot::channel();
-        let turn = previous.replace((border, is_written)).filter(|(range, _)| *range == border).map(|(_, turn)| turn);
-        writes.push_back(Box::pin(in_task(async move {
-            let _written = written;
-            OptionFuture::from(turn).await;
-            with_retries(|| kv.ingest(&batch)).await.map(|()| end)
-        })));
+        writes.push_back(Box::pin(in_task(async move { with_retries(|| kv.ingest(&batch)).await.map(|()| end) })));
         while writes.len() >= PARALLEL_BATCHES || next.is_none() && !writes.is_empty() {
             let written = Span::new(Key::new(), writes.try_next().await?.unwrap_or_default());
             *share.remaining.lock() = spans.minus(&written.into());

@@ -7,6 +7,7 @@ use meridian_clock::Timestamp;
 use meridian_sql::catalog::backup::{CatalogImage, storage_spans, table_span};
 use meridian_sql::catalog::database_restore::DatabaseRestore;
 use meridian_sql::catalog::keys::table_prefix;
+use meridian_sql::catalog::new_storage::PublishedStorage;
 use meridian_sql::catalog::restore_pauses::CronTable;
 use meridian_sql::catalog::snapshot::CatalogSnapshot;
 use meridian_sql::error::Result;
@@ -21,6 +22,7 @@ pub(super) struct Scope {
     pub image: CatalogImage,
     /// As it is in the backup.
     pub catalog: CatalogSnapshot,
+    published: PublishedStorage,
     /// The keys of the backup that hold its rows.
     pub spans: SpanSet,
     /// Of the restored databases.
@@ -43,7 +45,7 @@ impl Scope {
             None => table_span().into(),
         };
         let cron_tables = CronTable::all(&catalog).into_iter().filter(|table| is_restored(table.database)).collect();
-        Ok(Scope { at, image, catalog, spans, cron_tables, plan: None })
+        Ok(Scope { at, image, published: PublishedStorage::of(&catalog), catalog, spans, cron_tables, plan: None })
     }
 
     /// The new place of a key. `None`: it is not restored.
@@ -56,7 +58,7 @@ impl Scope {
 
     /// What is written for a row of the backup.
     pub fn entry(&self, key: &Key, mut value: Bytes) -> Result<Option<(Key, Option<Bytes>)>> {
-        let Some(new_key) = self.key(key) else { return Ok(None) };
+        let Some(new_key) = self.key(key).filter(|_| self.published.contains(key)) else { return Ok(None) };
         if let Some(table) = self.cron_tables.iter().find(|table| table.rows.contains(key)) {
             value = table.deactivated(&value)?;
         }

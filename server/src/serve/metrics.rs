@@ -60,6 +60,7 @@ pub(super) fn storage_help(name: &str) -> &'static str {
         "flush_bytes_written" => "Bytes that memtable flushes wrote.",
         "flushes" => "Requested flushes of the memtables.",
         "free_bytes" => "Free space on the disk of the store.",
+        "ingested_bytes_total" => "Bytes that were stored as sorted files, without a memtable.",
         "live_data_bytes" => "Estimated size of the live data in the data files.",
         "memtable_bytes" => "Memory in use by memtables.",
         "pending_compaction_bytes" => "Estimated bytes that compactions have yet to rewrite.",

@@ -234,5 +234,9 @@ fn proposal_bytes_of_tests() -> Option<usize> {
 /// Figures of the storage engine.
 pub(super) fn metrics(engine: &dyn Engine) -> Vec<Metric> {
     let figures = engine.counters().into_iter();
-    figures.map(|(name, value)| Metric::gauge(&format!("storage_{name}"), super::metrics::storage_help(name), value)).collect()
+    let metric = |(name, value): (&str, u64)| {
+        let (full_name, help) = (format!("storage_{name}"), super::metrics::storage_help(name));
+        if name.ends_with("_total") { Metric::counter(&full_name, help, value) } else { Metric::gauge(&full_name, help, value) }
+    };
+    figures.map(metric).collect()
 }

@@ -24,6 +24,8 @@ pub enum Change<'a> {
     BecomePartition { table: Oid, parent: Oid },
     /// The end of DETACH PARTITION.
     LeaveTable { partition: Oid, copy: Oid },
+    /// An index that is about to be ingested gets an id that is never used again.
+    Renumber { table: Oid, index: u32, id: u32 },
     /// An index has been filled.
     Publish { table: Oid, index: u32 },
     /// An index disagrees with its table.
@@ -84,6 +86,7 @@ impl DdlRun<'_> {
                 None => {}
             },
             Change::TrackXmin { table, initial, writer } => self.track_xmin(table, initial, writer),
+            Change::Renumber { table, index, id } => self.renumber_index(table, index, id)?,
             Change::Publish { table, index } => self.publish_index(table, index),
             Change::Invalidate { table, index } => self.invalidate_index(table, index),
             Change::RemoveUnfilled { table, index } => self.remove_unfilled_index(table, index),

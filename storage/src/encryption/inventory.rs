@@ -31,7 +31,7 @@ pub fn store_files(dir: &Path) -> io::Result<Vec<StoreFile>> {
     for entry in std::fs::read_dir(dir)? {
         let path = entry?.path();
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-        if (["rocks", "lost"].contains(&name) || name.starts_with("damaged-") || name.starts_with("lost-")) && path.is_dir() {
+        if (["rocks", "lost", "ingest"].contains(&name) || name.starts_with("damaged-") || name.starts_with("lost-")) && path.is_dir() {
             files.extend(store_files(&path)?);
         } else if holds_data(name) {
             match describe(path) {

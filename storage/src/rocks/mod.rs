@@ -5,6 +5,7 @@
 //! ```text
 //!   append ─▶ WAL buffer + memtable(log)                 sync  = WAL buffer written and fdatasynced
 //!   apply  ─▶ memtables(data, lock, meta), no WAL        flush = those three memtables to SST files, in one manifest edit
+//!   ingest ─▶ an SST file of `data`, durable at once (`ingest`)
 //! ```
 //! * Only `Log` uses the WAL. It is flushed by hand (`manual_wal_flush`), so an append is a copy in memory, and a sync is one write and one `fdatasync`
 //!   for everything appended since the last.
@@ -50,6 +51,7 @@ mod encrypted_env;
 mod examine;
 mod guard;
 pub(crate) mod identity;
+mod ingest;
 mod latency;
 mod lock_space;
 mod log_format;
@@ -64,6 +66,7 @@ mod rekey;
 mod rescue;
 mod scratch;
 mod scrub;
+mod small_files;
 mod table_counts;
 mod tombstones;
 mod trouble;
@@ -187,6 +190,7 @@ pub struct RocksEngine {
     scrub: Scrub,
     reclaim: Reclaim,
     tombstones: Mutex<tombstones::Planner>,
+    ingestion: ingest::Ingestion,
     troubles: Troubles,
     /// Since when a disk with space has been called full.
     stuck: Mutex<Option<Stuck>>,
@@ -287,7 +291,7 @@ impl RocksEngine {
         } else {
             rekey::require_keys(dir, keys)?;
         }
-        scratch::remove_leftover(dir).map_err(|error| examine::failed(dir, &error))?;
+        scratch::remove_leftover(dir).and_then(|()| ingest::remove_leftovers(dir)).map_err(|error| examine::failed(dir, &error))?;
         if keys.current().is_some() {
             rekey::begin_encryption(dir, state)?;
         }
@@ -362,6 +366,7 @@ impl RocksEngine {
             scrub: Scrub::default(),
             reclaim: Reclaim::default(),
             tombstones: Mutex::default(),
+            ingestion: ingest::Ingestion::default(),
             troubles: Troubles::default(),
             stuck: Mutex::new(None),
             scrub_bytes_per_second: options.scrub_bytes_per_second,
@@ -640,6 +645,10 @@ impl Engine for RocksEngine {
         Ok(())
     }
 
+    fn ingest(&self, rows: &Batch) -> Result<()> {
+        if self.try_ingest(rows)? { Ok(()) } else { self.apply(rows) }
+    }
+
     fn flush(&self) -> Result<()> {
         let mut options = FlushOptions::default();
         options.set_wait(true);
@@ -656,6 +665,9 @@ impl Engine for RocksEngine {
         }
         if let Err(error) = self.compact_tombstones(since_last) {
             tracing::warn!(%error, "files with many tombstones could not be compacted; the store tries again");
+        }
+        if let Err(error) = self.merge_small_files() {
+            tracing::warn!(%error, "small data files could not be merged; the store tries again");
         }
         if let Err(error) = self.rekey() {
             tracing::warn!(%error, "the store's files could not be brought under the current key; the store tries again");
@@ -690,6 +702,7 @@ impl Engine for RocksEngine {
             ("flushes", self.flushes.load(Ordering::Relaxed)),
             ("bytes_appended", self.bytes_appended.load(Ordering::Relaxed)),
             ("bytes_applied", self.bytes_applied.load(Ordering::Relaxed)),
+            ("ingested_bytes_total", self.ingestion.bytes()),
             ("writes_refused", self.guard.refused()),
             ("free_bytes", self.guard.free_bytes().unwrap_or(0)),
             ("wal_bytes_written", self.options.get_ticker_count(Ticker::WalFileBytes)),

@@ -77,6 +77,10 @@ impl Engine for ArchivingDisk {
         self.disk.apply(batch)
     }
 
+    fn ingest(&self, rows: &Batch) -> Result<()> {
+        self.disk.ingest(rows)
+    }
+
     fn flush(&self) -> Result<()> {
         self.disk.flush()
     }

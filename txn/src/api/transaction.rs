@@ -321,6 +321,31 @@ pub trait KvTxn: Send {
     async fn settle_laid(&mut self) -> Result<(), KvError> {
         Ok(())
     }
+    /// Declares the prefix of a table or an index as new storage. Nothing was ever stored there, other transactions learn of it only by this one's
+    /// commit, and after a rollback it is never used again.
+    fn declare_new_storage(&mut self, prefix: Key) {
+        let _ = prefix;
+    }
+    /// Whether new storage can be loaded without intents: it has not been read or written, and no newer savepoint is open.
+    fn can_ingest(&self, prefix: &Key) -> bool {
+        let _ = prefix;
+        false
+    }
+    /// Begins such a load. Until [`KvTxn::finish_ingest`] has succeeded, the transaction cannot commit, and must not write there in another way.
+    async fn begin_ingest(&mut self, prefix: &Key) -> Result<(), KvError> {
+        let _ = prefix;
+        Err(KvError::Internal("this transaction does not ingest".into()))
+    }
+    /// Sends the rows of one file, which ascend by key. An error may be that of an earlier call. [`KvError::KeyExists`]: two calls had that key.
+    async fn ingest(&mut self, prefix: &Key, rows: Vec<(Key, Bytes)>) -> Result<(), KvError> {
+        let _ = (prefix, rows);
+        Err(KvError::Internal("this transaction does not ingest".into()))
+    }
+    /// Waits until all rows are stored. They then count as writes of the present statement that have left the buffer.
+    async fn finish_ingest(&mut self, prefix: &Key) -> Result<(), KvError> {
+        let _ = prefix;
+        Err(KvError::Internal("this transaction does not ingest".into()))
+    }
     /// Records that the row which this transaction deletes at `key` continues under another key (R3).
     fn mark_moved(&mut self, key: &Key) -> Result<(), KvError> {
         let _ = key;

@@ -25,7 +25,7 @@ impl Txn {
         let is_small = keys.len() <= KEYS_MAX && self.bulk.is_none() && !self.guesses && self.forced_lock().is_none();
         let applies = is_small && !self.strict() && self.gateway.router.all_know(Version::LARGE_CLUSTERS);
         let is_new = |key: &Key| self.reads.point(key).is_none() && !self.buffer.writes(key) && self.private_span(key).is_none();
-        let new: Vec<Key> = keys.iter().filter(|key| is_new(key)).cloned().collect();
+        let new: Vec<Key> = keys.iter().filter(|key| is_new(key) && !self.new_storage.is_ingested(key)).cloned().collect();
         let far: Vec<Key> = new.iter().filter(|key| applies && self.is_far(key)).cloned().collect();
         let get = |key: &Key, lock| Get { key: key.clone(), columns: Columns::Existence, lock };
         let gets = keys.iter().map(|key| get(key, Some(lock))).chain(far.iter().map(|key| get(key, None))).collect();

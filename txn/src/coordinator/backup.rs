@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use meridian_clock::Timestamp;
+use meridian_clock::thresholds::INGEST_FILE_BYTES;
 use meridian_storage::mvcc::{Export, ExportPage};
 use meridian_storage::{Key, Span};
 
@@ -9,9 +10,6 @@ use super::{Gateway, next_attempt, snapshot};
 use crate::api::KvError;
 use crate::request::{Header, Request, Response};
 use crate::router::{Backoff, Route, SendError, unexpected};
-
-/// An ingest request ends after this many bytes.
-const INGEST_BYTES: usize = 1 << 20;
 
 impl Gateway {
     /// See `Kv::export`.
@@ -54,7 +52,7 @@ impl Gateway {
             let request = |route: &Route| {
                 let mut bytes = 0;
                 let fits = |(key, value): &&(Key, Option<Bytes>)| {
-                    let has_room = bytes < INGEST_BYTES;
+                    let has_room = bytes < INGEST_FILE_BYTES.get();
                     bytes += key.len() + value.as_ref().map_or(0, Bytes::len);
                     has_room && route.span.contains(key)
                 };

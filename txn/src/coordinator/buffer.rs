@@ -63,7 +63,7 @@ impl WriteBuffer {
 
     /// Buffers a write. [`Expect::Absent`] over an own live row fails at once.
     pub fn write(&mut self, key: Key, value: Option<Bytes>, expect: Expect) -> Result<(), KvError> {
-        let mark = self.statement.max(self.savepoints.last().copied().unwrap_or(0));
+        let mark = self.statement.max(self.last_savepoint());
         let size = key.len() + value.as_ref().map_or(0, Bytes::len) + OVERHEAD_BYTES;
         // Without a savepoint nothing can be rolled back, so nothing is noted.
         let undone = (!self.savepoints.is_empty()).then(|| key.clone());
@@ -166,6 +166,11 @@ impl WriteBuffer {
     /// The sequence number of the last write or savepoint. What happens now is undone by a rollback to any savepoint up to this number.
     pub fn position(&self) -> u64 {
         self.seq
+    }
+
+    /// The sequence number of the newest savepoint, or 0.
+    pub fn last_savepoint(&self) -> u64 {
+        self.savepoints.last().copied().unwrap_or(0)
     }
 
     /// Whether anything can be rolled back.

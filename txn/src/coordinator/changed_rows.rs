@@ -63,7 +63,7 @@ impl Txn {
     }
 
     /// The newest version of `key` that is no later than `until`. The read is not recorded.
-    async fn version_at(&mut self, key: Key, until: Timestamp) -> Result<PointReply, KvError> {
+    pub(super) async fn version_at(&mut self, key: Key, until: Timestamp) -> Result<PointReply, KvError> {
         let (router, header) = (self.gateway.router.clone(), Header { attempt: self.attempt, read_ts: until });
         self.waited(router.distance_of(&key));
         let get = |keys: Vec<Key>| Request::Get { gets: keys.into_iter().map(|key| PointGet { key, lock: None }).collect() };
@@ -145,7 +145,7 @@ impl Txn {
                 takes_over: false,
                 ..scan.clone()
             };
-            let (part, reply) = self.scan_range(plain).await?;
+            let (part, reply) = self.scan_range(self.header(), plain).await?;
             keys.extend(reply.rows.into_iter().map(|(key, _)| key));
             left.start = reply.resume.map_or(part.span.end, |resume| resume.start);
         }

@@ -1,5 +1,6 @@
 //! Reads of a transaction: its own writes lie over what the leaseholders answer.
 
+use std::collections::BTreeMap;
 use std::pin::pin;
 
 use bytes::Bytes;
@@ -55,6 +56,9 @@ impl Txn {
         if self.bulk.is_some() && gets.iter().any(|get| self.may_get_spilled(&get.key, get.lock.is_some())) {
             return Box::pin(self.fetch_over_spilled(gets)).await;
         }
+        if self.bulk.is_some() && gets.iter().any(|get| self.new_storage.is_ingested(&get.key)) {
+            return Box::pin(self.fetch_many(gets)).await;
+        }
         if let [get] = &gets[..]
             && let Some(got) = self.fetch_here(get).await?
         {
@@ -71,12 +75,17 @@ impl Txn {
     pub(super) async fn fetch_many(&mut self, gets: Vec<Get>) -> Result<Vec<Got>, KvError> {
         let mut results: Vec<Got> = vec![Got::Skipped; gets.len()];
         let mut wanted: Vec<Wanted> = Vec::with_capacity(gets.len());
-        let forced = self.forced_lock();
+        let (forced, mut ingested) = (self.forced_lock(), BTreeMap::<Timestamp, Vec<Wanted>>::new());
         for (at, get) in gets.into_iter().enumerate() {
             self.check_lock(get.lock.as_ref())?;
             let explicit = get.lock.is_some();
             if !explicit && let Some(own) = self.buffer.visible(&get.key, false) {
                 results[at] = Got::Value(own.clone());
+                continue;
+            }
+            if let Some(header) = self.ingested_header(&get.key, explicit) {
+                let want = Wanted { at, columns: get.columns, get: PointGet { key: get.key, lock: None }, explicit };
+                ingested.entry(header.read_ts).or_default().push(want);
                 continue;
             }
             if let Some(own) = self.get_private(&get) {
@@ -93,9 +102,15 @@ impl Txn {
             }
             wanted.push(want);
         }
-        if wanted.is_empty() {
-            return Ok(results);
+        for (read_ts, wanted) in ingested {
+            Box::pin(self.send_points(Header { attempt: self.attempt, read_ts }, wanted, &mut results)).await?;
         }
+        self.send_points(self.header(), wanted, &mut results).await?;
+        Ok(results)
+    }
+
+    /// Asks the leaseholders of `wanted`, and puts their answers into `results`.
+    async fn send_points(&mut self, header: Header, mut wanted: Vec<Wanted>, results: &mut [Got]) -> Result<(), KvError> {
         if wanted.iter().any(|w| w.get.lock.is_some()) {
             self.enter();
         }
@@ -109,8 +124,7 @@ impl Txn {
                     self.may_hold_locks(route);
                 }
             }
-            let (header, past) = (self.header(), self.options.as_of.is_some());
-            let parallel = self.parallel_reads();
+            let (past, parallel) = (self.options.as_of.is_some(), self.parallel_reads());
             let router = self.gateway.router.clone();
             let requests: Vec<(Route, Request)> = groups
                 .iter()
@@ -154,8 +168,7 @@ impl Txn {
                 backoff.get_or_insert_with(Backoff::new).pause_at(router, &first.get.key, "a range does not answer").await?;
             }
         }
-        self.move_to(moved_to).await?;
-        Ok(results)
+        self.move_to(moved_to).await
     }
 
     /// One key that this node serves: the common case, on the caller's own task and without the lists of the general one. `None`: that one has to do it.
@@ -230,7 +243,7 @@ impl Txn {
         if self.options.as_of.is_some() || self.forced_lock().is_some() || self.buffer.writes(key) || self.guessed > 0 {
             return None;
         }
-        if self.may_get_spilled(key, false) {
+        if self.may_get_spilled(key, false) || self.new_storage.is_ingested(key) {
             return None;
         }
         let router = &self.gateway.router;
@@ -255,6 +268,9 @@ impl Txn {
             return Ok(Got::Skipped);
         }
         let key = &want.get.key;
+        if self.new_storage.is_ingested(key) {
+            return Ok(Got::Value(self.buffer.visible(key, want.explicit).cloned().unwrap_or(reply.value)));
+        }
         let at = reply.version.map_or(Timestamp::ZERO, |(ts, _)| ts);
         self.seen = self.seen.max(at);
         if want.get.lock.is_none() {
@@ -442,13 +458,16 @@ impl Txn {
         if let Some(page) = self.scan_private(&scan)? {
             return Ok(page);
         }
+        let explicit = scan.lock.is_some();
+        let ingested = self.ingested_header(&scan.span.start, explicit);
         if self.guesses
+            && ingested.is_none()
             && let Some(page) = Box::pin(self.guess_row(&scan)).await?
         {
             return Ok(page);
         }
-        let explicit = scan.lock.is_some();
         let lock = match scan.lock {
+            _ if ingested.is_some() => None,
             Some(lock) => Some(lock),
             None if scan.program.is_none() => self.forced_lock(),
             None => None,
@@ -457,12 +476,12 @@ impl Txn {
             self.enter();
         }
         // What is validated at the commit (`insists`) is the stretch as it is now, so the caller needs all of its rows.
-        let waits = scan.lock.is_some_and(|lock| lock.wait != LockWait::SkipLocked);
+        let waits = explicit && lock.is_some_and(|lock| lock.wait != LockWait::SkipLocked);
         let of_snapshot = rows == LockedRows::OfSnapshot && waits && self.options.isolation == Isolation::ReadCommitted && !self.insists;
         let has_spilled = self.may_read_spilled(&scan.span, explicit);
         let overlay = has_spilled || self.buffer.overlaps(&scan.span, explicit);
         // The program says which rows are locked. So it runs where they are, and here over the own ones only.
-        let mut there = explicit && overlay && scan.program.is_some();
+        let mut there = lock.is_some() && overlay && scan.program.is_some();
         let mut page = Page::default();
         let mut left = Some(scan.span.clone()).filter(|s| !s.is_empty());
         let (mut bytes, mut moved_to) = (0u64, Timestamp::ZERO);
@@ -483,8 +502,10 @@ impl Txn {
                 deleted_ahead = deleted_ahead.saturating_mul(2).max(1);
             }
             request.snapshot = lock.is_some() && self.options.isolation == Isolation::RepeatableRead;
-            request.recorded = self.records_reads() || self.insists;
-            let (part, mut reply) = match self.scan_logged(request).await {
+            request.recorded = ingested.is_none() && (self.records_reads() || self.insists);
+            // The caller of a locking scan expects rows.
+            request.takes_over = !explicit || lock.is_some();
+            let (part, mut reply) = match self.scan_logged(ingested.unwrap_or_else(|| self.header()), request).await {
                 // It may have failed over a row that the transaction has changed since.
                 Err(KvError::Program(_)) if there => {
                     (there, left) = (false, Some(span));
@@ -526,13 +547,13 @@ impl Txn {
     }
 
     /// [`Txn::scan_range`], with a note of where it may have taken locks.
-    async fn scan_logged(&mut self, request: RangeScan) -> Result<(RangeScan, ScanReply), KvError> {
+    async fn scan_logged(&mut self, header: Header, request: RangeScan) -> Result<(RangeScan, ScanReply), KvError> {
         let logged = self.lock_log.len();
         if request.lock.is_some() {
             self.note_lock_request();
             self.log_locking_scan(&request.span);
         }
-        let (part, reply) = self.scan_range(request).await?;
+        let (part, reply) = self.scan_range(header, request).await?;
         if self.lock_log.len() > logged {
             // Only a scan that fails or is cancelled keeps all that it asked for in the log.
             self.lock_log.truncate(logged);
@@ -542,8 +563,8 @@ impl Txn {
     }
 
     /// One stretch of one range. Answers what was asked in the end (the part of the span that this range has) and the reply.
-    pub(super) async fn scan_range(&mut self, mut request: RangeScan) -> Result<(RangeScan, ScanReply), KvError> {
-        if let Some(reply) = self.scan_here(&request) {
+    pub(super) async fn scan_range(&mut self, header: Header, mut request: RangeScan) -> Result<(RangeScan, ScanReply), KvError> {
+        if let Some(reply) = self.scan_here(&header, &request) {
             return Ok((request, reply));
         }
         let whole = request.span.clone();
@@ -560,7 +581,7 @@ impl Txn {
                 if request.lock.is_some() {
                     self.may_hold_locks(&route);
                 }
-                let (header, past) = (self.header(), self.options.as_of.is_some());
+                let past = self.options.as_of.is_some();
                 let (sent, parallel) = (Request::Scan(request.clone()), self.parallel_reads());
                 let answer = self.guarded(pin!(async { Ok(send_read(&router, past, &route, &header, sent, &parallel).await) })).await?;
                 self.count_parallel_trips(&parallel);
@@ -576,7 +597,7 @@ impl Txn {
     }
 
     /// A short scan within one range that this node serves, if nothing is in its way: the common case, without the request of the general one.
-    fn scan_here(&mut self, request: &RangeScan) -> Option<ScanReply> {
+    fn scan_here(&mut self, header: &Header, request: &RangeScan) -> Option<ScanReply> {
         // Those with a program may take long, and what is in the way is often seen at the end.
         if self.options.as_of.is_some() || request.lock.is_some() || request.program.is_some() {
             return None;
@@ -587,7 +608,7 @@ impl Txn {
             return None;
         }
         // Locks, intents and errors are left to the ordinary way, which meets them again and handles them.
-        let reply = router.leaseholders().scan_without_waiting(&state, &self.header(), request)?;
+        let reply = router.leaseholders().scan_without_waiting(&state, header, request)?;
         state.asked_at(self.client_node(), &request.span.start);
         self.count_range(state.id, true);
         Some(reply)
@@ -602,6 +623,9 @@ impl Txn {
         check: LockCheck,
         moved_to: &mut Timestamp,
     ) -> Result<Vec<(Key, Bytes)>, KvError> {
+        if self.new_storage.is_ingested(&stretch.start) {
+            return Ok(reply.rows);
+        }
         self.seen = self.seen.max(reply.newest);
         self.hint = self.hint.max(reply.hint);
         // A statement may compute for long over few rows: those are read again in no time.

@@ -144,9 +144,7 @@ impl KvTxn for Txn {
             self.settle(outcome)?;
         }
         self.spill_if_due().await?;
-        if self.notes_snapshot_reads() {
-            gets.iter().for_each(|get| self.snapshot_reads.note(&get.key, None));
-        }
+        gets.iter().for_each(|get| self.note_read(&get.key, None));
         let outcome = self.fetch_points(gets).await;
         // The wait for the answer may have been long, so the snapshot is checked again.
         self.check_snapshot()?;
@@ -159,9 +157,7 @@ impl KvTxn for Txn {
         }
         let outcome = self.fetch_without_waiting(get)?;
         self.count_read(get.lock.is_some());
-        if self.notes_snapshot_reads() {
-            self.snapshot_reads.note(&get.key, None);
-        }
+        self.note_read(&get.key, None);
         Some(self.check_snapshot().and_then(|()| self.settle(outcome)))
     }
 
@@ -170,9 +166,7 @@ impl KvTxn for Txn {
         // `get` finds the error again, and can report it.
         self.check_open().ok()?;
         let value = self.known_here(key)?;
-        if self.notes_snapshot_reads() {
-            self.snapshot_reads.note(key, None);
-        }
+        self.note_read(key, None);
         self.check_snapshot().ok()?;
         Some(value)
     }
@@ -182,7 +176,7 @@ impl KvTxn for Txn {
     }
 
     fn may_have_spilled(&self, key: &Key) -> bool {
-        self.may_get_spilled(key, true)
+        self.may_get_spilled(key, true) || self.new_storage.is_ingested(key)
     }
 
     async fn spilled_write(&mut self, key: &Key) -> Result<Option<Option<Bytes>>, KvError> {
@@ -356,6 +350,31 @@ impl KvTxn for Txn {
         self.bulk_step(outcome)
     }
 
+    fn declare_new_storage(&mut self, prefix: Key) {
+        self.new_storage.unread.insert(prefix, self.buffer.position());
+    }
+
+    fn can_ingest(&self, prefix: &Key) -> bool {
+        self.may_ingest(prefix)
+    }
+
+    async fn begin_ingest(&mut self, prefix: &Key) -> Result<(), KvError> {
+        let outcome = self.begin_load(prefix).await;
+        self.settle(outcome)
+    }
+
+    async fn ingest(&mut self, prefix: &Key, rows: Vec<(Key, Bytes)>) -> Result<(), KvError> {
+        self.check_open()?;
+        let outcome = self.load_batch(prefix, rows).await;
+        self.settle(outcome)
+    }
+
+    async fn finish_ingest(&mut self, prefix: &Key) -> Result<(), KvError> {
+        self.check_open()?;
+        let outcome = self.finish_load(prefix).await;
+        self.settle(outcome)
+    }
+
     fn mark_moved(&mut self, key: &Key) -> Result<(), KvError> {
         self.buffer_write(changed_rows::move_marker(key), None, Expect::AsRead)
     }
@@ -449,6 +468,7 @@ impl KvTxn for Txn {
         }
         self.buffer.rollback_to(savepoint)?;
         self.roll_back_spilled(savepoint);
+        self.new_storage.rollback_to(savepoint.0);
         self.recording.iter_mut().for_each(|recording| recording.records.rollback_to(savepoint.0));
         self.buffer_charge.set(&self.gateway.config.memory, self.buffer.bytes());
         self.reads.insisted.rollback_to(savepoint);

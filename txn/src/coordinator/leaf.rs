@@ -74,13 +74,12 @@ impl Txn {
     pub(super) fn state_for_leaf(&mut self, spans: &[Span]) -> Option<Bytes> {
         let has_special_reads = self.insists || self.present.is_some() || self.probe == Probe::On;
         let are_plain = spans.iter().all(|span| self.is_plain(span)) || Mechanism::LeafOwnWrites.is_off();
-        if has_special_reads || !are_plain || self.check_open().is_err() {
+        let has_ingested = spans.iter().any(|span| self.new_storage.is_ingested(&span.start));
+        if has_special_reads || !are_plain || has_ingested || self.check_open().is_err() {
             return None;
         }
         self.count_read(false);
-        if self.notes_snapshot_reads() {
-            spans.iter().for_each(|span| self.snapshot_reads.note(&span.start, Some(&span.end)));
-        }
+        spans.iter().for_each(|span| self.note_read(&span.start, Some(&span.end)));
         postcard::to_stdvec(&LeafState { header: self.header(), records_reads: self.records_reads() }).ok().map(Bytes::from)
     }
 

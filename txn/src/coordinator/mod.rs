@@ -14,6 +14,7 @@
 //! | `kv_txn` | the entry points |
 //! | `buffer`, `bulk` | writes and savepoints; intents of a bulk load, written early |
 //! | `spill`, `spilled_reads` | writes and locks that outgrow memory, as intents; reading them back |
+//! | `ingest`, `new_storage`, `storage_owners` | loads of new storage without intents; reading them back; their cleanup |
 //! | `change_records`, `recording` | records for change streams; their way to the leaseholders |
 //! | `fetch`, `pages`, `reads` | reads; many spans at once; the read set |
 //! | `prefetched_rows`, `private_spans` | reads that need no request: rows that came with their index entries; new tables |
@@ -46,8 +47,10 @@ pub(crate) mod fill;
 mod forget;
 mod forwarding;
 mod held_snapshots;
+mod ingest;
 mod kv_txn;
 mod leaf;
+mod new_storage;
 pub(crate) mod notifications;
 pub(crate) mod object_locks;
 mod optimistic_check;
@@ -65,6 +68,7 @@ mod session_locks;
 mod snapshot_reads;
 mod spill;
 mod spilled_reads;
+mod storage_owners;
 mod transaction_ids;
 mod trips;
 mod waits;
@@ -194,6 +198,7 @@ pub(crate) struct Txn {
     prefetched: Option<Box<prefetched_rows::PrefetchedRows>>,
     /// [`KvTxn::declare_private`]: the end of each span by its start.
     private_spans: std::collections::BTreeMap<Key, Key>,
+    new_storage: new_storage::NewStorage,
     packed: packed_keys::PackedKeys,
     /// The first row that was locked to be written, and had just been written by another transaction.
     contended: Option<Key>,
@@ -289,6 +294,7 @@ impl Txn {
             snapshot_reads: SnapshotReads::default(),
             prefetched: None,
             private_spans: Default::default(),
+            new_storage: Default::default(),
             packed: Default::default(),
             contended: None,
             absent_at: None,
@@ -528,6 +534,7 @@ impl Txn {
     /// Frees all locks of this attempt and forgets it. Whoever finishes the commit resolves its intents, if there are any; those of a bulk load that never got
     /// to its commit are removed here.
     fn let_go(&mut self) {
+        self.new_storage = Default::default();
         self.abandon_bulk();
         self.discard_records();
         self.forget_origin();

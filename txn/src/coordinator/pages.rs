@@ -22,7 +22,7 @@ use super::row_locks::LockCheck;
 use super::trips::send_read;
 use crate::api::{KvError, Page, Scan};
 use crate::leaseholder::{covered, span_of};
-use crate::request::{RangeScan, Request, Response, ScanReply};
+use crate::request::{Header, RangeScan, Request, Response, ScanReply};
 use crate::router::{Route, SendError, unexpected};
 use meridian_clock::{Timestamp, heavy, stop, trace};
 use meridian_storage::disk_reads::DiskReads;
@@ -112,11 +112,12 @@ impl Txn {
     }
 
     pub(super) async fn fetch_pages(&mut self, scans: Vec<Scan>) -> Result<Vec<Page>, KvError> {
-        let together = scans.len() > 1 && scans.iter().all(|s| s.lock.is_none());
+        let header = scans.first().map_or_else(|| self.header(), |first| self.header_for(&first.span.start));
+        let together = scans.len() > 1 && scans.iter().all(|s| s.lock.is_none() && self.header_for(&s.span.start) == header);
         let found = match (together, scans.iter().all(|s| s.program.is_some() && self.is_here(&s.span))) {
             (false, _) => Vec::new(),
-            (true, true) => self.in_parallel(&scans).await?,
-            (true, false) => self.in_batches(&scans).await?,
+            (true, true) => self.in_parallel(header, &scans).await?,
+            (true, false) => self.in_batches(header, &scans).await?,
         };
         let mut pages = Vec::with_capacity(scans.len());
         let mut found = found.into_iter();
@@ -130,8 +131,8 @@ impl Txn {
     }
 
     /// One task a scan, each with a thread of its own: these are long. `None` where the long way is needed.
-    async fn in_parallel(&mut self, scans: &[Scan]) -> Result<Vec<Option<Page>>, KvError> {
-        let (router, header) = (self.gateway.router.clone(), self.header());
+    async fn in_parallel(&mut self, header: Header, scans: &[Scan]) -> Result<Vec<Option<Page>>, KvError> {
+        let router = self.gateway.router.clone();
         let mut asked = Vec::with_capacity(scans.len());
         let mut tasks = Vec::with_capacity(scans.len());
         for scan in scans.iter().take(self.gateway.config.scan_tasks) {
@@ -163,7 +164,7 @@ impl Txn {
     }
 
     /// One request a range and round. `None` where the long way is needed.
-    async fn in_batches(&mut self, scans: &[Scan]) -> Result<Vec<Option<Page>>, KvError> {
+    async fn in_batches(&mut self, header: Header, scans: &[Scan]) -> Result<Vec<Option<Page>>, KvError> {
         let mut pages: Vec<Option<Page>> = vec![None; scans.len()];
         let mut groups: Vec<(Route, Vec<(usize, RangeScan)>)> = Vec::new();
         for (n, scan) in scans.iter().enumerate() {
@@ -184,7 +185,7 @@ impl Txn {
         // What travels leaves first: a request to this node is evaluated as soon as it is sent.
         groups.sort_by_key(|(route, _)| route.is_local());
         while !groups.is_empty() {
-            let (router, header, parallel) = (self.gateway.router.clone(), self.header(), self.parallel_reads());
+            let (router, parallel) = (self.gateway.router.clone(), self.parallel_reads());
             groups.iter().for_each(|(route, _)| self.count(route));
             let sent = groups.iter().map(|(route, group)| (route, first_scans(group)));
             let answers = self

@@ -58,8 +58,11 @@ impl Txn {
     }
 
     pub(super) fn note_scans(&mut self, scans: &[Scan]) {
-        if self.notes_snapshot_reads() {
-            scans.iter().for_each(|scan| self.snapshot_reads.note(&scan.span.start, Some(&scan.span.end)));
+        for Scan { span, .. } in scans {
+            // The write buffer alone answers these.
+            if self.private_span(&span.start).is_none_or(|private| !private.covers(span)) {
+                self.note_read(&span.start, Some(&span.end));
+            }
         }
     }
 

@@ -285,7 +285,7 @@ impl Txn {
     }
 
     /// The state of spilling, which begins with `key` if there is none.
-    fn spilling(&mut self, key: &[u8]) -> (Key, &mut Spilled) {
+    pub(super) fn spilling(&mut self, key: &[u8]) -> (Key, &mut Spilled) {
         self.enter();
         self.wrote_bulk = true;
         let bulk = self.bulk.get_or_insert_with(|| Bulk::new(Key::copy_from_slice(index_prefix(key))));
@@ -353,7 +353,7 @@ impl Txn {
                 _ => Landing::Version(read.version),
             },
             (None, Expect::Absent) => Landing::Absent,
-            (None, Expect::AsRead) => Landing::Any,
+            (None, Expect::AsRead) => self.new_storage.owner_version(key).map_or(Landing::Any, |owner| Landing::Version(Some(owner))),
         })
     }
 }

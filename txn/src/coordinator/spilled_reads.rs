@@ -71,7 +71,10 @@ impl Txn {
 
     /// See `KvTxn::spilled_write`.
     pub(super) async fn last_spilled_write(&mut self, key: &Key) -> Result<Option<Option<Bytes>>, KvError> {
-        Ok(self.get_spilled(vec![key.clone()], true).await?.remove(key).map(|row| row.value))
+        let keys = Vec::from_iter(self.may_get_spilled(key, true).then(|| key.clone()));
+        let spilled = self.get_spilled(keys, true).await?.remove(key).map(|row| row.value);
+        let Some(header) = self.ingested_header(key, true).filter(|_| spilled.is_none()) else { return Ok(spilled) };
+        Ok(self.version_at(key.clone(), header.read_ts).await?.value.map(Some))
     }
 
     /// See `KvTxn::written_by_statement`.

@@ -1,43 +1,90 @@
-//! Writes the rows of a restore, outside of transactions. Nobody reads them before the catalog is published.
+//! Writes versions without intents, into storage that the catalog has not published yet: for a restore, and for a load (`coordinator::ingest`).
 //!
-//! **(B2) An ingested value is written only under a key without any version.** A restore sends the newest state of each key first, tombstones included, so
+//! **(Y2) The leaseholder chooses their timestamp under a latch, above its closed timestamp and all reads.** So the archive gets every row (B1).
+//!
+//! **(B2) A restore writes a value only under a key without any version.** It sends the newest state of each key first, tombstones included, so
 //! older states do not replace it. A request that is repeated or arrives late changes nothing, and an interrupted restore can start over.
-//!
 //! A tombstone also replaces a tombstone. One that an earlier run has written might otherwise be collected in the middle of this run.
+//!
+//! **(Y4) A load fails on a key that has a version of another batch.** A repeated batch finds its own versions (C8).
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use meridian_clock::Timestamp;
-use meridian_clock::controls::{self, Control};
-use meridian_storage::mvcc::{self, Direction};
+use meridian_clock::controls::{self, Control, Mechanism};
+use meridian_storage::mvcc::{self, AttemptId, Direction};
 use meridian_storage::{Batch, Key, Reader, Span, StorageError};
 
 use super::Leaseholders;
 use super::latches::LatchSpec;
 use super::range::{After, Blocked, RangeState};
 use super::write::{Evaluated, Outcome};
+use crate::api::KvError;
+use crate::attempt;
 use crate::request::{Header, Response};
 
+/// An older batch of a load is refused, because its storage may have been cleared for the last time. Its sender repeats it with a new timestamp.
+pub(crate) const LOAD_AGE_MAX: Duration = Duration::from_secs(60);
 /// A scan for the stored versions of a request's keys may pass this many keys for each of them. Point reads find the rest.
 const SCANNED_PER_ENTRY: usize = 4;
 
-/// The timestamp of a key's newest version, and whether that is a tombstone.
-type Newest = Option<(Timestamp, bool)>;
+/// The newest version of a key.
+#[derive(Clone, Copy)]
+struct Stored {
+    ts: Timestamp,
+    writer: AttemptId,
+    is_tombstone: bool,
+}
+
+/// A key with its value or a tombstone.
+type Entry<'e> = (&'e [u8], Option<&'e Bytes>);
+/// Whether an entry is written over a stored version, given the new timestamp.
+type Overwrites<'r> = dyn Fn(Entry<'_>, Stored, Timestamp) -> Result<bool, KvError> + 'r;
 
 impl Leaseholders {
-    /// Writes entries, which ascend by key. Answers with their timestamp.
+    /// B2.
     pub(super) fn try_ingest(
         &self,
         state: &Arc<RangeState>,
         header: &Header,
         entries: &[(Key, Option<Bytes>)],
     ) -> Result<Outcome, Blocked> {
+        let entries = entries.iter().map(|(key, value)| (&key[..], value.as_ref())).collect();
+        self.write_versions(state, header, entries, &|(_, value), stored, at| {
+            Ok(stored.is_tombstone && value.is_none() && stored.ts < at || controls::off(Control::FirstIngested))
+        })
+    }
+
+    /// Y4.
+    pub(super) fn try_load(&self, state: &Arc<RangeState>, header: &Header, entries: &[(Key, Bytes)]) -> Result<Outcome, Blocked> {
+        let entries = entries.iter().map(|(key, value)| (&key[..], Some(value))).collect();
+        let outcome = self.write_versions(state, header, entries, &|(key, _), stored, _| match stored.writer == header.attempt {
+            true => Ok(false),
+            false if Mechanism::IngestedDuplicates.is_off() => Ok(true),
+            false => Err(KvError::KeyExists { key: Key::copy_from_slice(key) }),
+        })?;
+        // A late copy would not find rows that were deleted and collected since.
+        if header.read_ts < state.collected() || self.clock.now().earliest.since(header.read_ts) > LOAD_AGE_MAX {
+            return Err(KvError::Overloaded("a batch of a load has waited too long".into()).into());
+        }
+        Ok(outcome)
+    }
+
+    /// Y2 for entries that ascend by key. Answers with a timestamp at which all are there.
+    fn write_versions(
+        &self,
+        state: &Arc<RangeState>,
+        header: &Header,
+        entries: Vec<Entry<'_>>,
+        overwrites: &Overwrites<'_>,
+    ) -> Result<Outcome, Blocked> {
         let (Some((first, _)), Some((last, _))) = (entries.first(), entries.last()) else {
             return Ok(Outcome::Answer(Response::Committed(Timestamp::ZERO)));
         };
         let lease = state.lease_at(header.read_ts)?;
-        let span = Span { start: first.clone(), end: Span::point(last.clone()).end };
+        let span = Span { start: Key::copy_from_slice(first), end: Span::point(Key::copy_from_slice(last)).end };
         let (latches, at) = {
             let mut inner = state.lock();
             state.admit_span(&inner, &span)?;
@@ -46,7 +93,7 @@ impl Leaseholders {
             let mut latches =
                 state.latch(&mut inner, self.next_id(), LatchSpec { write_span: Some(span.clone()), ..LatchSpec::default() })?;
             inner.begin_write(&mut latches, at);
-            (latches, at)
+            (latches, if Mechanism::IngestTimestamp.is_off() { attempt::started(header.attempt) } else { at })
         };
         if let Some((key, intent)) = mvcc::first_intent(self.reader(), &span)? {
             return Err(Blocked::Intent { key, intent: Box::new(intent), push_to: None });
@@ -54,36 +101,37 @@ impl Leaseholders {
         if !state.reaches(&lease, at) {
             return Err(Blocked::Lease);
         }
-        let stored = newest_versions(self.reader(), &span, entries)?;
-        let response = Response::Committed(stored.iter().flatten().map(|(ts, _)| *ts).fold(at, Timestamp::max));
-        let is_written =
-            |value: &Option<Bytes>, stored: Newest| stored.is_none_or(|(ts, is_tombstone)| is_tombstone && value.is_none() && ts < at);
-        let overwrites = controls::off(Control::FirstIngested);
-        let written = entries.iter().zip(stored).filter(|((_, value), stored)| overwrites || is_written(value, *stored));
-        let written: Vec<(&[u8], Option<&Bytes>)> = written.map(|((key, value), _)| (&key[..], value.as_ref())).collect();
-        if written.is_empty() {
+        let (mut entries, mut highest, mut kept) = (entries, at, Vec::new());
+        for (position, stored) in stored_versions(self.reader(), &span, &entries)? {
+            highest = highest.max(stored.ts);
+            kept.extend((!overwrites(entries[position], stored, at)?).then_some(entries[position].0));
+        }
+        entries.retain(|(key, _)| kept.binary_search(key).is_err());
+        let (mut batch, response) = (Batch::new(), Response::Committed(highest));
+        if entries.is_empty() {
             return Ok(Outcome::Answer(response));
         }
-        let mut batch = Batch::new();
-        mvcc::put_versions(&mut batch, at, header.attempt, written.into_iter());
+        mvcc::put_versions(&mut batch, at, header.attempt, entries.into_iter());
         Ok(Outcome::Propose(Box::new(Evaluated { lease, latches, batch, after: After::default(), response })))
     }
 }
 
-/// What is stored under the key of each entry. `span` holds them all.
-fn newest_versions(reader: &dyn Reader, span: &Span, entries: &[(Key, Option<Bytes>)]) -> Result<Vec<Newest>, StorageError> {
-    let (mut found, mut steps_left): (Vec<Newest>, usize) = (Vec::with_capacity(entries.len()), SCANNED_PER_ENTRY * entries.len());
+/// The positions of the entries whose keys have versions, ascending. `span` holds all entries.
+fn stored_versions(reader: &dyn Reader, span: &Span, entries: &[Entry<'_>]) -> Result<Vec<(usize, Stored)>, StorageError> {
+    let (mut found, mut next, mut steps_left) = (Vec::new(), 0, SCANNED_PER_ENTRY * entries.len());
     mvcc::scan(reader, span, Timestamp::MAX, Direction::Forward, &mut |key, version| {
-        while let Some((next, _)) = entries.get(found.len()).filter(|(next, _)| next[..] <= *key) {
-            found.push((next[..] == *key).then_some((version.ts, version.value.is_none())));
+        while let Some((other, _)) = entries.get(next).filter(|(other, _)| *other <= key) {
+            let stored = Stored { ts: version.ts, writer: version.writer, is_tombstone: version.value.is_none() };
+            found.extend((*other == key).then_some((next, stored)));
+            next += 1;
         }
         steps_left -= 1;
         steps_left > 0
     })?;
     if steps_left == 0 {
-        let rest = mvcc::get_many(reader, entries[found.len()..].iter().map(|(key, _)| &key[..]), Timestamp::MAX)?;
-        found.extend(rest.into_iter().map(|version| version.map(|version| (version.ts, version.value.is_none()))));
+        let rest = mvcc::get_many(reader, entries[next..].iter().map(|(key, _)| *key), Timestamp::MAX)?;
+        let stored = |version: mvcc::Version| Stored { ts: version.ts, writer: version.writer, is_tombstone: version.value.is_none() };
+        found.extend((next..).zip(rest).filter_map(|(position, version)| Some((position, stored(version?)))));
     }
-    found.resize(entries.len(), None);
     Ok(found)
 }

@@ -116,6 +116,7 @@ use write::{Evaluated, Outcome};
 
 pub use cache::budget::RowCacheUsage;
 pub(crate) use cluster::Cluster;
+pub(crate) use ingest::LOAD_AGE_MAX;
 pub(crate) use locks::conflicts;
 pub(crate) use range::RangeState;
 pub(crate) use read::raw_columns;
@@ -576,6 +577,18 @@ impl Leaseholders {
         cuts
     }
 
+    /// Whether this node serves the start of `span`, and has a row in it. This is no read: it waits for nothing and leaves no mark.
+    pub(crate) fn serves_rows_in(&self, span: &Span) -> bool {
+        let mut has_row = false;
+        let mut visit = |_: &[u8], version: mvcc::VersionRef<'_>| {
+            has_row = version.value.is_some();
+            !has_row
+        };
+        self.serving(&span.start).is_some()
+            && mvcc::scan(self.unpaced_reader(), span, Timestamp::MAX, mvcc::Direction::Forward, &mut visit).is_ok()
+            && has_row
+    }
+
     /// Requests that end in a proposal.
     async fn change(&self, state: &Arc<RangeState>, header: &Header, request: &Request) -> Result<Response, Refusal> {
         let (since, mut stay, mut loads) = (Instant::now(), Stay::default(), Loads::default());
@@ -583,15 +596,14 @@ impl Leaseholders {
             Request::OnePhase { writes, .. } | Request::BoundedOnePhase { writes, .. } => writes.len(),
             Request::Intents { writes, .. } | Request::Spill { writes, .. } => writes.len(),
             Request::SpillLocks { locks, .. } => locks.len(),
-            Request::Fill { entries, .. } => entries.len(),
+            Request::Fill { entries, .. } | Request::Load { entries } => entries.len(),
             Request::Ingest { entries } => entries.len(),
             // Only large transactions send this.
             Request::ResolveSpan { .. } | Request::RollBackSpilled { .. } | Request::WritePieces { .. } => usize::MAX,
             _ => 0,
         };
-        if matches!(request, Request::Spill { .. } | Request::SpillLocks { .. } | Request::Fill { .. } | Request::Ingest { .. })
-            || writes == usize::MAX
-        {
+        let is_ingested = matches!(request, Request::Fill { .. } | Request::Ingest { .. } | Request::Load { .. });
+        if is_ingested || matches!(request, Request::Spill { .. } | Request::SpillLocks { .. }) || writes == usize::MAX {
             self.wait_for_disk().await;
         }
         if writes > SHORT_WRITES {
@@ -604,7 +616,7 @@ impl Leaseholders {
             match tried.map_err(|blocked| self.probe(Some(state), header, request, blocked)) {
                 Err(Blocked::Refused(_)) if heavy::was_put_off() => stay.begin().await,
                 Ok(Outcome::Answer(response)) => return Ok(response),
-                Ok(Outcome::Propose(evaluated)) => return self.propose(state, *evaluated).await,
+                Ok(Outcome::Propose(evaluated)) => return self.propose_as(state, *evaluated, is_ingested).await,
                 Err(blocked) => self.wait(state, header, blocked, since).await?,
             }
         }
@@ -639,6 +651,7 @@ impl Leaseholders {
             Request::Standing { key } => self.try_standing(state, header, key),
             Request::Fill { since, entries } => self.try_fill(state, header, *since, entries),
             Request::Ingest { entries } => self.try_ingest(state, header, entries),
+            Request::Load { entries } => self.try_load(state, header, entries),
             Request::Spill { anchor, writes, marks } => self.try_spill(state, header, anchor, writes, marks),
             Request::SpillLocks { anchor, locks } => self.try_spill_locks(state, header, anchor, locks),
             Request::RollBackSpilled { span, savepoint, seq } => self.try_roll_back(state, header, span, *savepoint, *seq),
@@ -687,6 +700,10 @@ impl Leaseholders {
     }
 
     async fn propose(&self, state: &Arc<RangeState>, evaluated: Evaluated) -> Result<Response, Refusal> {
+        self.propose_as(state, evaluated, false).await
+    }
+
+    async fn propose_as(&self, state: &Arc<RangeState>, evaluated: Evaluated, is_ingested: bool) -> Result<Response, Refusal> {
         let Evaluated { lease, mut latches, batch, after, response } = evaluated;
         match mvcc::written(&batch) {
             Ok(written) if written.is_empty() => {}
@@ -697,7 +714,11 @@ impl Leaseholders {
         let node = self.host.get().map_or(NodeId(0), |h| h.node());
         let command = Command { request: self.request_id(node), closed, batch };
         let is_awaited = after.over.is_some_and(|attempt| state.lock().locks.is_awaited(attempt));
-        let future = if is_awaited { state.replica.propose_urgent(&lease, command) } else { state.replica.propose(&lease, command) };
+        let future = match (is_ingested, is_awaited) {
+            (true, _) => state.replica.propose_ingest(&lease, command),
+            (false, true) => state.replica.propose_urgent(&lease, command),
+            (false, false) => state.replica.propose(&lease, command),
+        };
         // In the log's queue, in call order: later commands may close its timestamp.
         latches.logged();
         OnItsWay::new(future, latches, after, self.tasks.clone()).applied().await?;

@@ -53,7 +53,7 @@ pub(super) fn first_key(request: &Request) -> Option<&Key> {
         Request::GetSpilled { anchor, keys, .. } => keys.first().or(Some(anchor)),
         Request::RollBackSpilled { span, .. } | Request::ScanSpilled { span, .. } => Some(&span.start),
         Request::BeginValidation { anchor, .. } => Some(anchor),
-        Request::Fill { entries, .. } => entries.first().map(|(key, _)| key),
+        Request::Fill { entries, .. } | Request::Load { entries } => entries.first().map(|(key, _)| key),
         Request::Recorded(inner, _) => first_key(inner),
         Request::WritePieces { pieces } => pieces.first().map(|((key, ..), _)| key),
         Request::ReadPieces { pieces } => pieces.first().map(|(key, ..)| key),

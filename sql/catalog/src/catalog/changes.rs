@@ -39,6 +39,8 @@ pub struct CatalogChanges {
     garbage: Vec<Garbage>,
     /// The buckets of the changed tables that are or were co-located, by storage id, for notes about their garbage.
     buckets: BTreeMap<Oid, Buckets>,
+    /// Prefixes that no transaction has used, or will use after a rollback.
+    new_storage: Vec<Key>,
     /// Where the shards of new indexes begin.
     boundaries: BTreeSet<Key>,
     /// Names given (to whom) and taken since the last flush.
@@ -72,6 +74,7 @@ impl CatalogChanges {
             deletes: vec![],
             garbage: vec![],
             buckets: BTreeMap::new(),
+            new_storage: vec![],
             boundaries: BTreeSet::new(),
             names: BTreeMap::new(),
             relied: Vector::new(),
@@ -388,6 +391,12 @@ impl CatalogChanges {
         self.garbage.push(Garbage { storage, index: None, partition: None });
     }
 
+    /// Has the next flush call `KvTxn::declare_new_storage`.
+    #[doc(hidden)]
+    pub fn note_new_storage(&mut self, prefix: Vec<u8>) {
+        self.new_storage.push(prefix.into());
+    }
+
     /// Notes that TRUNCATE empties a table or a partition. A rewrite changes the same parts of its descriptor.
     pub fn note_truncated(&mut self, relation: Oid, database: Oid) {
         if uses::unnoted(|| markers::are_needed(&self.snapshot, database)) {
@@ -443,6 +452,7 @@ impl CatalogChanges {
     pub async fn flush(&mut self, txn: &mut dyn KvTxn) -> Result<Arc<CatalogSnapshot>> {
         self.drop_orphaned_comments();
         self.touched.clear();
+        self.new_storage.drain(..).for_each(|prefix| txn.declare_new_storage(prefix));
         for descriptor in std::mem::take(&mut self.puts) {
             let bytes = descriptor.to_stored(self.snapshot.forms.get())?;
             self.written.insert(descriptor.object(), Some(Fingerprint::of(Some(&bytes))));

@@ -68,6 +68,8 @@ mod log;
 pub mod login_secret;
 mod migrations;
 pub mod names;
+#[doc(hidden)]
+pub mod new_storage;
 pub mod not_null;
 pub mod object_locks;
 pub mod objects;

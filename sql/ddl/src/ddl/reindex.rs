@@ -59,6 +59,18 @@ impl DdlRun<'_> {
         }
     }
 
+    /// Gives an index without entries an id from `new_storage::unique_index_id`.
+    pub(crate) fn renumber_index(&mut self, table: Oid, index: u32, id: u32) -> Result<()> {
+        let mut relation = self.current(table)?;
+        let RelationKind::Table(table) = &mut relation.kind else { return Err(SqlError::internal("an index of no table")) };
+        let index = table.indexes.iter_mut().find(|own| own.id == index).ok_or_else(|| SqlError::internal("the new index is gone"))?;
+        discard(self.changes, table.storage_id, index);
+        index.id = id;
+        self.changes.note_new_storage(crate::catalog::keys::index_prefix(table.storage_id, id));
+        self.changes.put_relation(relation);
+        Ok(())
+    }
+
     fn rebuild_all(&mut self, wanted: impl Fn(&RelationDescriptor) -> bool) -> Result<()> {
         let tables = self.catalog().relations.values().filter(|r| r.table().is_some() && r.partition.is_none() && wanted(r));
         let tables: Vec<Oid> = tables.map(|r| r.id).collect();

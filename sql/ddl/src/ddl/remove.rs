@@ -591,7 +591,7 @@ impl DdlRun<'_> {
             }
         }
         for id in ids {
-            let storage = self.store.allocate_oid().await?;
+            let storage = self.allocate_storage().await?;
             let Some(relation) = self.catalog().relations.get(&id) else { continue };
             let mut relation = relation.as_ref().clone();
             if let RelationKind::Table(table) = &mut relation.kind {

@@ -170,9 +170,16 @@ impl DdlRun<'_> {
         taken
     }
 
+    /// An unused storage id, which the transaction may ingest rows into.
+    pub(super) async fn allocate_storage(&mut self) -> Result<Oid> {
+        let storage = self.store.allocate_oid().await?;
+        self.changes.note_new_storage(crate::catalog::keys::table_prefix(storage));
+        Ok(storage)
+    }
+
     /// A table with no column yet.
     async fn empty_table(&mut self, schema: Oid, name: String) -> Result<RelationDescriptor> {
-        let id = self.store.allocate_oid().await?;
+        let id = self.allocate_storage().await?;
         let primary = IndexDescriptor {
             id: 1,
             oid: 0,

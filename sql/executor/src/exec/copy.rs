@@ -3,6 +3,8 @@
 //! A load that fits one batch is written as an INSERT would: one batched locking read of its unique keys, then the buffer. A longer one is laid early
 //! (`KvTxn::lay`): its rows become index entries as they come, batch after batch goes out as intents that must be new, while the next one is parsed. So an
 //! error may come a few batches after the row that is to blame; the entries of the last batches are kept to name it.
+//!
+//! A large load into new storage writes no intents (`ingest`).
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -16,6 +18,7 @@ use meridian_txn::api::KvError;
 use super::context::{ExecContext, kv_error, table_of};
 use super::dml::checks::check_row;
 use super::dml::writer::{Pack, PackWriter, TableWriter, UniqueKeys};
+use super::ingest::{HeldRows, SortedLoad, storage_prefix};
 use super::large_values::with_values;
 use super::{fk, value};
 use crate::catalog::descriptor::{ForeignKeyDescriptor, OnCommit, RelationDescriptor};
@@ -60,6 +63,8 @@ pub struct BulkWriter {
     laying: bool,
     /// Primary entries of the last batches.
     recent: VecDeque<(Vec<Line>, Pack)>,
+    held: Option<HeldRows>,
+    sorted: Option<Box<SortedLoad>>,
 }
 
 impl BulkWriter {
@@ -93,7 +98,34 @@ impl BulkWriter {
             keep,
             laying: false,
             recent,
+            held: None,
+            sorted: None,
         })
+    }
+
+    /// Lets the load be ingested. Its statement must write the table nowhere else.
+    pub(super) fn with_ingestion(self, cx: &ExecContext<'_>) -> Self {
+        BulkWriter { held: HeldRows::for_table(&self.writer, cx), ..self }
+    }
+
+    /// Decides whether the load is ingested, and writes the rows that have waited for that.
+    async fn release_held(&mut self, cx: &mut ExecContext<'_>) -> Result<()> {
+        let Some(held) = self.held.take() else { return Ok(()) };
+        // The session may have given the table new storage.
+        let present = cx.relation(self.writer.relation.id)?;
+        if held.is_large() && present.partition.is_none() && storage_prefix(&present)? != storage_prefix(&self.writer.relation)? {
+            *self = BulkWriter::new(&present, self.checks.clone(), false)?;
+        }
+        if held.is_large() && cx.txn.can_ingest(&storage_prefix(&self.writer.relation)?) {
+            self.writer.prepare(cx).await?;
+            self.sorted = Some(Box::new(SortedLoad::begin(&self.writer, self.packs.len(), cx).await?));
+        }
+        for (line, mut row) in held.rows {
+            if self.add_checked(line, &mut row, cx).map_err(|error| self.at_line(error, line))? {
+                self.flush_batch(cx).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Adds a full row: all columns in descriptor order, defaults filled in. It may be left empty. `true`: [`BulkWriter::flush`] is due.
@@ -118,8 +150,19 @@ impl BulkWriter {
 
     fn add(&mut self, line: Line, row: &mut Vec<Datum>, cx: &mut ExecContext<'_>) -> Result<bool> {
         check_row(&self.writer.relation, &self.checks, row, cx)?;
+        match &mut self.held {
+            Some(held) => Ok(held.push(line, std::mem::take(row))),
+            None => self.add_checked(line, row, cx),
+        }
+    }
+
+    fn add_checked(&mut self, line: Line, row: &mut Vec<Datum>, cx: &mut ExecContext<'_>) -> Result<bool> {
         fk::note_insert(&self.writer.relation, row, cx)?;
         self.lines.push(line);
+        if let Some(sorted) = &mut self.sorted {
+            self.writer.pack(row, &self.checks, &mut self.packs, cx)?;
+            return Ok(sorted.push(line, &self.writer, &mut self.packs)? || self.lines.len() >= thresholds::BULK_LOAD_ROWS.get());
+        }
         if self.laying {
             self.writer.pack(row, &self.checks, &mut self.packs, cx)?;
             return Ok(self.packs.iter().any(|pack| pack.size() >= LAID_BYTES));
@@ -131,6 +174,11 @@ impl BulkWriter {
 
     /// Writes what is buffered, of a load that goes on.
     pub async fn flush(&mut self, cx: &mut ExecContext<'_>) -> Result<()> {
+        let Some(held) = &mut self.held else { return self.flush_batch(cx).await };
+        if held.must_wait(&self.writer.relation, cx).await? { Ok(()) } else { Box::pin(self.release_held(cx)).await }
+    }
+
+    async fn flush_batch(&mut self, cx: &mut ExecContext<'_>) -> Result<()> {
         // Any step may wait for the portions that are on their way, and learn of a duplicate among them.
         self.write_batch(cx).await.map_err(|error| match error.kv() {
             Some(KvError::KeyExists { key }) => self.exists(key, cx),
@@ -143,7 +191,7 @@ impl BulkWriter {
             return Ok(());
         }
         self.writer.prepare(cx).await?;
-        if !self.laying && self.spans.iter().all(|span| cx.txn.can_lay(span)) {
+        if !self.laying && self.sorted.is_none() && self.spans.iter().all(|span| cx.txn.can_lay(span)) {
             self.laying = true;
             for row in std::mem::take(&mut self.rows) {
                 self.writer.pack(&row, &self.checks, &mut self.packs, cx)?;
@@ -160,6 +208,10 @@ impl BulkWriter {
         self.bytes = 0;
         let lines = std::mem::take(&mut self.lines);
         self.written += lines.len() as u64;
+        if let Some(sorted) = &mut self.sorted {
+            count_written(self.writer.relation.id, TableAccess::Insert, lines.len(), cx);
+            return Box::pin(sorted.flush(&self.writer, cx)).await;
+        }
         if self.laying { self.lay(lines, cx).await } else { self.write(lines, cx).await }
     }
 
@@ -237,8 +289,12 @@ impl BulkWriter {
 
     /// Writes what is buffered, and waits for what is on its way. Answers the number of rows. Foreign keys are checked when the statement ends.
     pub async fn finish(mut self, cx: &mut ExecContext<'_>) -> Result<u64> {
+        Box::pin(self.release_held(cx)).await?;
         self.place(cx).await?;
         self.write_out(cx).await?;
+        if let Some(sorted) = &mut self.sorted {
+            Box::pin(sorted.finish(&self.writer, cx)).await?;
+        }
         if let Err(error) = cx.cancel.run(cx.txn.settle_laid()).await? {
             return Err(self.failed(error, cx));
         }

@@ -40,6 +40,7 @@ pub mod copy;
 pub mod dml;
 pub mod fk;
 mod fragment;
+mod ingest;
 mod json_casts;
 pub mod large_values;
 pub mod memory;
@@ -243,6 +244,12 @@ impl Execution {
         self.operator_state().unread = true;
     }
 
+    /// The state of a statement that can be a load. With [`ExecState::allow_storage_request`], [`Self::next`] returns an empty batch when it asks.
+    #[doc(hidden)]
+    pub fn load_state(&mut self) -> Option<&mut ExecState> {
+        self.operators.as_mut().filter(|operators| matches!(operators.plan.node, Node::Insert(_))).map(|operators| &mut operators.state)
+    }
+
     /// Declares that other statements may change the settings between its batches.
     pub fn follow_settings(&mut self) {
         // A point plan has one batch.
@@ -298,6 +305,10 @@ impl Operators {
             while let Some(batch) = self.root.next(&self.plan, cx).await? {
                 if !batch.is_empty() {
                     store.push(batch)?;
+                }
+                if cx.state.has_storage_request() {
+                    // A load returns no rows, so `store` is empty.
+                    return Ok(Some(RowBatch::new(0)));
                 }
                 if self.root.exhausted() {
                     break;

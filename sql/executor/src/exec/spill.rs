@@ -226,6 +226,17 @@ pub struct SpillReader {
 impl SpillReader {
     /// The next batch.
     pub fn next(&mut self) -> Result<Option<RowBatch>> {
+        let Some((frame, rows)) = self.next_frame()? else { return Ok(None) };
+        let mut batch = RowBatch::with_capacity(self.width, rows);
+        let mut input = frame.as_slice();
+        for _ in 0..rows {
+            value::decode_spill(&mut input, self.width, &mut batch.datums)?;
+            batch.len += 1;
+        }
+        Ok(Some(batch))
+    }
+    /// The next rows as [`SpillWriter::push_with`] has written them, and their number.
+    pub(super) fn next_frame(&mut self) -> Result<Option<(Vec<u8>, usize)>> {
         if self.left == 0 {
             return Ok(None);
         }
@@ -238,13 +249,7 @@ impl SpillReader {
         let mut frame = vec![0; length];
         self.file.read_exact(&mut frame).map_err(io_error)?;
         self.left = self.left.saturating_sub(8 + length as u64);
-        let mut batch = RowBatch::with_capacity(self.width, rows);
-        let mut input = frame.as_slice();
-        for _ in 0..rows {
-            value::decode_spill(&mut input, self.width, &mut batch.datums)?;
-            batch.len += 1;
-        }
-        Ok(Some(batch))
+        Ok(Some((frame, rows)))
     }
     /// Starts over.
     pub fn rewind(&mut self) -> Result<()> {

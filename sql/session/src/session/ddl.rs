@@ -7,6 +7,7 @@
 
 mod contended_rows;
 mod extension_script;
+mod index_in_transaction;
 pub(super) mod index_job;
 mod new_tables;
 mod online_index;
@@ -42,7 +43,7 @@ use crate::catalog::trigger::TriggerTiming;
 use crate::catalog::uses::{self, Recorder, Uses};
 use crate::ddl::{DdlRun, Job, JobError, NamedObjects, VALUES, command_tag, duplicates, pass};
 use crate::error::{Result, SqlError, SqlState};
-use crate::exec::backfill::{Chunk, backfill_chunk, fill_inside, table_span};
+use crate::exec::backfill::{Chunk, backfill_chunk, table_span};
 use crate::front::statement::ReplicationStatement;
 use crate::front::{AlterAction, ColumnChange, Ddl, NameAction};
 use crate::rights::Rights;
@@ -383,7 +384,7 @@ impl Session {
             Job::Backfill { table, index } => {
                 let _progress = self.show_index_build(table, index);
                 let index = self.train_inside(table, index).boxed().await?;
-                self.fill_inside(table, index, manner).await?;
+                let index = self.fill_inside(table, index, manner).boxed().await?;
                 self.unique_over_regions(table, index).await?;
                 self.change_catalog(Change::Publish { table, index }).await?;
             }
@@ -470,22 +471,6 @@ impl Session {
         let catalog = self.catalog().await?;
         let relation = catalog.relations.get(&table).ok_or_else(|| SqlError::internal("the table vanished"))?;
         table_span(relation).map(Some)
-    }
-
-    /// Indexes all rows in the open transaction, which is the only one that knows the index.
-    async fn fill_inside(&mut self, table: Oid, index: u32, manner: Manner) -> Result<()> {
-        let catalog = self.catalog().await?;
-        let relation = catalog.relations.get(&table).cloned().ok_or_else(|| SqlError::internal("the table vanished"))?;
-        let txn = self.transaction();
-        txn.kv.begin_statement();
-        txn.kv.insist(!txn.leased);
-        let memory = self.memory_budget();
-        let spill = self.spill_area();
-        let mut lender = self.lender().await?;
-        let mut cx = lender.context(Arc::from([]), Commit::Later, memory, spill)?;
-        let checks = cx.expressions.row_checks(&relation)?;
-        let filled: BoxFuture<'_, Result<()>> = Box::pin(fill_inside(&relation, index, &checks, manner.locks, !manner.unread, &mut cx));
-        filled.await
     }
 
     /// Begins the statement that indexes some rows of a table, and returns that table.

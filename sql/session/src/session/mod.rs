@@ -74,6 +74,7 @@ mod ddl_locks;
 mod ddl_retry;
 mod default_zone;
 mod dropped_values;
+mod empty_table;
 mod entry_points;
 mod environment;
 mod error_redaction;

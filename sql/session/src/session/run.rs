@@ -28,7 +28,7 @@ use crate::catalog::uses::{self, Recorder};
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::monitor::WaitEvent;
 use crate::exec::relational::lock_rows::Pace;
-use crate::exec::{self, ExecContext, Execution, MemoryBudget, RowBatch, SpillArea};
+use crate::exec::{self, ExecContext, ExecState, Execution, MemoryBudget, RowBatch, SpillArea};
 use crate::front::Parsed;
 use crate::plan::node::{Node, Plan};
 use crate::plan::weight::is_light;
@@ -536,7 +536,9 @@ impl Session {
         let caller = std::mem::replace(&mut self.env.routines.caller, running.snapshot.take());
         // A statement that changes rows reads more of the catalog while it runs: foreign keys and the like. That must be noted, too.
         let looked = (running.writes && !leased).then(Recorder::default);
-        let batch = {
+        let load = running.execution.load_state().filter(|_| is_first_batch && self.may_replace_storage());
+        let params_of_load = load.map(ExecState::allow_storage_request).map(|()| params.clone());
+        let mut batch = {
             let mut lender = Lender::new(self, catalog, Some(&running.in_use));
             let mut cx = lender.context(params, commit, memory, spill)?;
             cx.pace.wanted = wanted;
@@ -545,6 +547,11 @@ impl Session {
                 None => running.execution.next(&mut cx).await,
             }
         };
+        if let Some(params) = params_of_load.filter(|_| batch.is_ok())
+            && let Some(table) = running.execution.load_state().and_then(ExecState::take_storage_request)
+        {
+            batch = Box::pin(self.resume_load(running, table, params, commit)).await;
+        }
         running.snapshot = std::mem::replace(&mut self.env.routines.caller, caller);
         running.view = self.txn.as_ref().map(|txn| txn.kv.view());
         self.look_from(present);
@@ -557,6 +564,14 @@ impl Session {
         }
         self.apply_function_effects()?;
         batch
+    }
+
+    /// Runs the rest of an INSERT that has paused to ask for new storage.
+    async fn resume_load(&mut self, running: &mut Running, table: Oid, params: Arc<[Datum]>, commit: Commit) -> Result<Option<RowBatch>> {
+        self.replace_empty_storage(table).await?;
+        let catalog = self.planned_with().await?;
+        let mut lender = Lender::new(self, catalog, Some(&running.in_use));
+        running.execution.next(&mut lender.context(params, commit, running.memory.clone(), running.spill.clone())?).await
     }
 
     /// The session for work outside of a plan that may call routines.

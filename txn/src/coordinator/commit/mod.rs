@@ -81,6 +81,7 @@ enum Round {
 impl Txn {
     pub(super) async fn commit_now(&mut self) -> Result<Timestamp, KvError> {
         if self.bulk.is_some() {
+            self.check_loads_finished()?;
             Box::pin(self.spill_rest()).await.map_err(|error| self.commit_error(error))?;
         }
         let writes = self.writes()?;

@@ -124,9 +124,21 @@ impl CatalogStore {
         let roles = match_roles(&source, &running, used_roles, &mut numbering)?;
         match first_oid {
             Some(first) => numbering.assign(first),
-            None => numbering.assign(self.reserve_oids(Oid::try_from(numbering.count()).unwrap_or(Oid::MAX), NUMBER_BITS).await?),
+            None => numbering.assign(self.reserve_for_restore(&source, numbering.count()).await?),
         }
         DatabaseRestore::new(image, source, numbering, roles, new_name).map_err(with_workaround)
+    }
+
+    /// Reserves `count` OIDs, and returns the first. Indexes keep their ids, so the counter also passes the OIDs in those.
+    async fn reserve_for_restore(&self, source: &SourceDatabase, count: usize) -> Result<Oid> {
+        let first = self.reserve_oids(Oid::try_from(count).unwrap_or(Oid::MAX), NUMBER_BITS).await?;
+        let tables = source.catalog.relations.values().filter(|relation| relation.database == source.database.id);
+        let indexes = tables.filter_map(|relation| relation.table()).flat_map(|table| &table.indexes);
+        let highest = indexes.filter_map(|index| super::new_storage::oid_of_index_id(index.id)).max();
+        if let Some(missing) = highest.and_then(|highest| highest.checked_sub(first)) {
+            self.reserve_oids(missing + 1, NUMBER_BITS).await?;
+        }
+        Ok(first)
     }
 
     /// As in CREATE DATABASE, each region needs a node: the catalog's own replicas follow the regions of all databases.

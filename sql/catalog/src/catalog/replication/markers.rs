@@ -5,6 +5,7 @@
 //! ```text
 //!   row key ‖ ROW_EVENT ‖ be64 number ‖ be32 piece ‖ bytes ‖ kind     a row has come to this key, or gone from it
 //!   CATALOG ‖ "kR" ‖ be32 oid                                         TRUNCATE has emptied this table or partition
+//!   CATALOG ‖ "kN" ‖ be32 oid                                         a load has given this empty table new storage; in every database
 //! ```
 //! Events are numbered in the order in which they happen. Two need no marker, because the versions of the key tell them: an insert at a key that the
 //! transaction has not used, and the delete of a row that it has not written. A row that goes leaves its value in `bytes` if it may be a new one.
@@ -35,6 +36,7 @@ const REPLACED: u8 = 0xFE;
 const PIECE_BYTES: usize = 1024;
 
 const TRUNCATED: &[u8] = b"kR";
+const LOADED: &[u8] = b"kN";
 
 /// Whether writers in this database leave markers.
 pub fn are_needed(catalog: &CatalogSnapshot, database: Oid) -> bool {
@@ -83,7 +85,19 @@ pub fn truncations() -> Span {
     Span::prefix(catalog_key(TRUNCATED))
 }
 
-/// The relation of a marker in [`truncations`].
+/// The marker of an empty table that gets new storage.
+#[doc(hidden)]
+pub fn of_load(relation: Oid) -> Key {
+    catalog_key(&[LOADED, &relation.to_be_bytes()].concat())
+}
+
+/// Where those markers are.
+#[doc(hidden)]
+pub fn loads() -> Span {
+    Span::prefix(catalog_key(LOADED))
+}
+
+/// The relation of a marker in [`truncations`] or [`loads`].
 pub fn truncated_relation(marker: &[u8]) -> Option<Oid> {
     marker.last_chunk().copied().map(Oid::from_be_bytes)
 }

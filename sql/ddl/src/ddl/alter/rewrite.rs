@@ -39,7 +39,7 @@ impl DdlRun<'_> {
         // Before the copy has another name.
         self.check_colocated(&relation)?;
         self.check_sharded(&relation)?;
-        let scratch = self.store.allocate_oid().await?;
+        let scratch = self.allocate_storage().await?;
         let table = relation.id;
         // A materialized view reads what its owner may.
         let role = relation.materialized.is_some().then_some(relation.owner);

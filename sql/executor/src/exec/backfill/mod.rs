@@ -12,6 +12,7 @@
 //! commits: they are locked, or validated.
 
 mod centroids;
+mod inside;
 mod online;
 pub mod sorted;
 
@@ -26,13 +27,15 @@ use meridian_txn::api::{Columns, Expect, Get, Got, LockStrength, LockWait, Locki
 use rustc_hash::FxHashSet;
 
 pub use self::centroids::train_codebook;
+pub use self::inside::{fill_if_small, fill_inside};
 pub use self::online::{FillState, fill, resume_fill};
 use self::sorted::{EntrySorter, SortedEntries};
-use super::context::{ExecContext, kv_error, table_of};
+use super::context::{ExecContext, table_of};
 use super::dml::describe::key_text;
 use super::dml::index_calls::computes_with_calls;
 use super::dml::writer::{Entry, TableWriter, UniqueKeys};
 use super::eval::eval_bool;
+use super::ingest::stored_bytes;
 use super::scan::ScanOperator;
 use super::scan::layout::{EntryReader, IndexLayout, index_of};
 use super::{Operator, cancel, fk};
@@ -41,9 +44,6 @@ use crate::catalog::partition::{holder, index_name};
 use crate::error::{Result, SqlError, SqlState};
 use crate::plan::node::{Derived, Extent, Node, OutputColumn, Plan, RowChecks, RowLock, Scan, within_partitions};
 use crate::types::Datum;
-
-/// Bytes of entries that are written in one step.
-const PORTION_BYTES: usize = 512 << 10;
 
 /// Rows that are indexed under locks, in one transaction.
 #[derive(Clone, Debug)]
@@ -105,14 +105,14 @@ impl<'t> Filling<'t> {
     }
 
     /// Gives `sorter` the entries of all rows. `checks`: the table's bound expressions, the predicate of a partial index and expressions in keys among them.
-    /// `count_rows` gets the size of each batch.
+    /// `goes_on` gets the rows of each batch and the bytes of all entries so far. Returns whether it has let all rows be read.
     async fn entries(
         &self,
         checks: &RowChecks,
         lock: Option<LockStrength>,
-        (sorter, count_rows): (&mut EntrySorter, &mut (dyn FnMut(usize) + Send)),
+        (sorter, goes_on): (&mut EntrySorter, &mut (dyn FnMut(usize, usize) -> bool + Send)),
         cx: &mut ExecContext<'_>,
-    ) -> Result<()> {
+    ) -> Result<bool> {
         let layout = self.layout();
         let predicate = checks.predicates.iter().find(|(id, _)| *id == layout.id).map(|(_, predicate)| predicate);
         let computed = self.table.columns.iter().any(|c| c.index_expression && layout.holds(c.id));
@@ -125,7 +125,9 @@ impl<'t> Filling<'t> {
         let mut operator = ScanOperator::new(scan);
         let mut row = vec![Datum::Null; self.table.columns.len()];
         while let Some(batch) = operator.next(&plan, cx).await? {
-            count_rows(batch.len);
+            if !goes_on(batch.len, sorter.kept_bytes) {
+                return Ok(false);
+            }
             for read in batch.rows() {
                 wanted.iter().zip(read).for_each(|(at, datum)| row[*at] = datum.clone());
                 let row = if all { self.indexed_row(&row, checks, calls, cx).await? } else { Some(Cow::Borrowed(&row[..])) };
@@ -149,13 +151,13 @@ impl<'t> Filling<'t> {
                 }
             }
         }
-        Ok(())
+        Ok(true)
     }
 
-    /// The next entries, as many as are written in one step; none at the end. `last`: the key before them. `23505` if two rows share a unique key.
-    fn portion(&self, entries: &mut SortedEntries, last: &mut Key, cx: &ExecContext<'_>) -> Result<Vec<(Key, Bytes)>> {
+    /// The next entries, of about `bytes_max` in the store; none at the end. `last`: the key before them. `23505` if two rows share a unique key.
+    fn portion(&self, entries: &mut SortedEntries, last: &mut Key, bytes_max: usize, cx: &ExecContext<'_>) -> Result<Vec<(Key, Bytes)>> {
         let (mut portion, mut bytes) = (Vec::new(), 0);
-        while bytes < PORTION_BYTES
+        while bytes < bytes_max
             && let Some((key, value)) = entries.next()?
         {
             if key == *last && !self.layout().unique {
@@ -167,7 +169,7 @@ impl<'t> Filling<'t> {
                 self.layout().reader(self.table, &columns)?.read(&key, &value, &mut values)?;
                 return Err(self.duplicated(&values, cx));
             }
-            bytes += key.len() + value.len();
+            bytes += stored_bytes(&key, &value);
             *last = key.clone();
             portion.push((key, value));
         }
@@ -218,43 +220,6 @@ fn rows_of(relation: &Arc<RelationDescriptor>, columns: Vec<u32>, lock: Option<L
         derived: Derived::default(),
     };
     Ok(Plan { node: Node::Scan(Box::new(scan)), columns: output, rows: 0.0, cost: 0.0, guarantees: None })
-}
-
-/// Writes the entries of all rows into an index that only the caller's transaction knows. `lock`: the rows are locked, so that others wait; else the transaction fails if any has
-/// changed when it commits. `keep`: it may read the index itself.
-pub async fn fill_inside(
-    table: &Arc<RelationDescriptor>,
-    index: u32,
-    checks: &RowChecks,
-    lock: bool,
-    keep: bool,
-    cx: &mut ExecContext<'_>,
-) -> Result<()> {
-    let filling = Filling::new(table, index)?;
-    let mut sorter = EntrySorter::new(filling.layout().common_prefix().len(), cx);
-    filling.entries(checks, lock.then_some(LockStrength::Share), (&mut sorter, &mut |_| {}), cx).await?;
-    let mut entries = sorter.finish()?;
-    let (span, mut last) = (Span::prefix(filling.layout().common_prefix().to_vec()), Key::new());
-    let mut portion = filling.portion(&mut entries, &mut last, cx)?;
-    let mut next = filling.portion(&mut entries, &mut last, cx)?;
-    // Few entries are written with the rest of the transaction.
-    let lays = !next.is_empty() && cx.txn.can_lay(&span);
-    while !portion.is_empty() {
-        cx.cancel.go_on().await?;
-        if lays {
-            cx.cancel.run(cx.txn.lay(&span, portion, keep)).await?.map_err(kv_error)?;
-        } else {
-            cx.spill_writes().await?;
-            for (key, value) in portion {
-                cx.put(key, value, Expect::AsRead)?;
-            }
-        }
-        portion = std::mem::replace(&mut next, filling.portion(&mut entries, &mut last, cx)?);
-    }
-    if lays {
-        cx.cancel.run(cx.txn.settle_laid()).await?.map_err(kv_error)?;
-    }
-    Ok(())
 }
 
 /// Reads the first rows of a stretch, and says what is left.

@@ -18,6 +18,8 @@ use crate::plan::node::RowChecks;
 
 /// Portions of entries that are written at the same time.
 const PORTIONS: usize = 3;
+/// Bytes of a portion. It is smaller than the file of a load, because writers of its span wait for it.
+const PORTION_BYTES: usize = 2 << 20;
 
 /// How far a fill has come.
 #[derive(Clone, Debug, Default)]
@@ -52,16 +54,17 @@ pub async fn resume_fill(
     let filling = Filling::new(table, index)?;
     let mut sorter = EntrySorter::new(filling.layout().common_prefix().len(), cx);
     (sorter.from, state.rows_read, state.entries) = (state.from.clone(), 0, None);
-    let mut count_rows = |rows: usize| {
+    let mut count_rows = |rows: usize, _| {
         state.rows_read += rows as u64;
         report(&state);
+        true
     };
     filling.entries(checks, None, (&mut sorter, &mut count_rows), cx).await?;
     let (mut written, total, mut entries) = (sorter.dropped, sorter.added, sorter.finish()?);
     let (mut last, since, kv) = (Key::new(), cx.txn.read_timestamp(), cx.kv.clone());
     loop {
         cx.cancel.go_on().await?;
-        let portions = (0..PORTIONS).map(|_| filling.portion(&mut entries, &mut last, cx)).collect::<Result<Vec<_>>>()?;
+        let portions = (0..PORTIONS).map(|_| filling.portion(&mut entries, &mut last, PORTION_BYTES, cx)).collect::<Result<Vec<_>>>()?;
         let writing: Vec<_> = portions.iter().map(|portion| kv.fill(since, portion)).collect();
         let left_out = cx.cancel.run(try_join_all(writing)).await?.map_err(kv_error)?;
         for (portion, places) in portions.iter().zip(left_out) {

@@ -8,17 +8,16 @@
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::BinaryHeap;
-use std::sync::Arc;
+use std::collections::binary_heap::PeekMut;
 
-use bytes::Bytes;
+use bytes::{Buf as _, Bytes};
 use meridian_storage::Key;
 
 use crate::error::{Result, SqlError};
 use crate::exec::cancel;
 use crate::exec::context::ExecContext;
 use crate::exec::memory::Reservation;
-use crate::exec::spill::{SpillArea, SpillReader, merge_fan_in};
-use crate::types::Datum;
+use crate::exec::spill::{SpillArea, SpillReader, SpillWriter, merge_fan_in};
 
 /// What an entry takes beside its bytes.
 const PLACE_BYTES: usize = size_of::<Place>();
@@ -26,6 +25,8 @@ const PLACE_BYTES: usize = size_of::<Place>();
 const RUN_BYTES: usize = 1 << 30;
 /// Runs merged at once.
 const MERGE_FANIN: usize = 64;
+/// A run is merged again only with so many times its entries, unless no run qualifies.
+const MERGE_GROWTH: u64 = 4;
 
 /// Where an entry is.
 #[derive(Clone, Copy, Debug)]
@@ -50,6 +51,8 @@ pub struct EntrySorter {
     /// The entries that were added, and those of them that were dropped.
     pub(super) added: u64,
     pub(super) dropped: u64,
+    /// The bytes of the others.
+    pub(super) kept_bytes: usize,
 }
 
 impl EntrySorter {
@@ -70,6 +73,7 @@ impl EntrySorter {
             from: Key::new(),
             added: 0,
             dropped: 0,
+            kept_bytes: 0,
         }
     }
 
@@ -84,6 +88,7 @@ impl EntrySorter {
             return Ok(());
         }
         let end = self.bytes.len();
+        self.kept_bytes += end - start;
         let head = self.bytes.get(start + self.prefix..key_end).map_or(0, head);
         self.places.push(Place { head, start: start as u32, key_end: key_end as u32, end: end as u32 });
         let fits = self.reservation.grow(end - start + PLACE_BYTES);
@@ -103,17 +108,19 @@ impl EntrySorter {
         let mut writer = self.area.create(2)?;
         for place in self.places.drain(..) {
             let (key, value) = (key_of(&self.bytes, &place), &self.bytes[place.key_end as usize..place.end as usize]);
-            writer.push(&[Datum::Bytea(key.into()), Datum::Bytea(value.into())])?;
+            write_entry(&mut writer, key, value)?;
         }
         self.bytes.clear();
         self.reservation.release();
         self.runs.push(writer.finish()?);
         // Each run is an open file.
         if self.runs.len() >= merge_fan_in(MERGE_FANIN) {
-            let mut merge = Merge::new(std::mem::take(&mut self.runs))?;
+            let is_short = |at: &usize| MERGE_GROWTH * self.runs[*at].rows() <= self.runs[at + 1..].iter().map(SpillReader::rows).sum();
+            let first = (0..self.runs.len()).find(is_short).unwrap_or(0);
+            let mut merge = Merge::new(self.runs.split_off(first))?;
             let mut writer = self.area.create(2)?;
             while let Some((key, value)) = merge.pop()? {
-                writer.push(&[Datum::Bytea(key), Datum::Bytea(value)])?;
+                write_entry(&mut writer, &key, &value)?;
             }
             self.runs.push(writer.finish()?);
         }
@@ -166,21 +173,48 @@ impl SortedEntries {
                 let (start, key_end, end) = (place.start as usize, place.key_end as usize, place.end as usize);
                 (bytes.slice(start..key_end), bytes.slice(key_end..end))
             }),
-            SortedEntries::Merged(merge) => merge.pop()?.map(|(key, value)| (Key::copy_from_slice(&key), Bytes::copy_from_slice(&value))),
+            SortedEntries::Merged(merge) => merge.pop()?,
         })
     }
 }
 
-type Stored = (Arc<[u8]>, Arc<[u8]>);
+/// Appends an entry to a run: the lengths of key and value, and then both.
+fn write_entry(run: &mut SpillWriter, key: &[u8], value: &[u8]) -> Result<()> {
+    run.push_with(|frame| {
+        frame.extend_from_slice(&(key.len() as u32).to_le_bytes());
+        frame.extend_from_slice(&(value.len() as u32).to_le_bytes());
+        frame.extend_from_slice(key);
+        frame.extend_from_slice(value);
+    })
+}
+
+/// A sorted run, and the unread part of its present frame.
+struct Run {
+    file: SpillReader,
+    frame: Bytes,
+}
+
+impl Run {
+    fn next(&mut self) -> Result<Option<(Key, Bytes)>> {
+        if self.frame.is_empty() {
+            let Some((frame, _)) = self.file.next_frame()? else { return Ok(None) };
+            self.frame = frame.into();
+        }
+        match [(); 2].map(|()| self.frame.try_get_u32_le().map(|length| length as usize)) {
+            [Ok(key), Ok(value)] if key + value <= self.frame.len() => Ok(Some((self.frame.split_to(key), self.frame.split_to(value)))),
+            _ => Err(SqlError::internal("a sorted run is damaged")),
+        }
+    }
+}
 
 /// Sorted runs, read side by side.
 pub struct Merge {
     heads: BinaryHeap<Reverse<Head>>,
-    runs: Vec<(SpillReader, std::vec::IntoIter<Datum>)>,
+    runs: Vec<Run>,
 }
 
 struct Head {
-    entry: Stored,
+    entry: (Key, Bytes),
     run: usize,
 }
 
@@ -202,31 +236,20 @@ impl PartialEq for Head {
 impl Eq for Head {}
 
 impl Merge {
-    fn new(runs: Vec<SpillReader>) -> Result<Self> {
-        let runs: Vec<_> = runs.into_iter().map(|run| (run, Vec::new().into_iter())).collect();
-        let mut merge = Merge { heads: BinaryHeap::with_capacity(runs.len()), runs };
-        (0..merge.runs.len()).try_for_each(|run| merge.advance(run))?;
-        Ok(merge)
-    }
-
-    fn advance(&mut self, run: usize) -> Result<()> {
-        let (reader, datums) = &mut self.runs[run];
-        if datums.as_slice().is_empty() {
-            match reader.next()? {
-                None => return Ok(()),
-                Some(batch) => *datums = batch.datums.into_iter(),
-            }
+    fn new(files: Vec<SpillReader>) -> Result<Self> {
+        let mut runs: Vec<Run> = files.into_iter().map(|file| Run { file, frame: Bytes::new() }).collect();
+        let mut heads = BinaryHeap::with_capacity(runs.len());
+        for (run, entries) in runs.iter_mut().enumerate() {
+            heads.extend(entries.next()?.map(|entry| Reverse(Head { entry, run })));
         }
-        let (Some(Datum::Bytea(key)), Some(Datum::Bytea(value))) = (datums.next(), datums.next()) else {
-            return Err(SqlError::internal("a run of entries has something else"));
-        };
-        self.heads.push(Reverse(Head { entry: (key, value), run }));
-        Ok(())
+        Ok(Merge { heads, runs })
     }
 
-    fn pop(&mut self) -> Result<Option<Stored>> {
-        let Some(Reverse(head)) = self.heads.pop() else { return Ok(None) };
-        self.advance(head.run)?;
-        Ok(Some(head.entry))
+    fn pop(&mut self) -> Result<Option<(Key, Bytes)>> {
+        let Some(mut least) = self.heads.peek_mut() else { return Ok(None) };
+        Ok(Some(match self.runs[least.0.run].next()? {
+            Some(next) => std::mem::replace(&mut least.0.entry, next),
+            None => PeekMut::pop(least).0.entry,
+        }))
     }
 }

@@ -104,7 +104,8 @@ impl InsertOperator {
             if !state.source_done && insert.returning.is_none() && !ask_queries(&insert.checks) && !cx.state.written.tracks(insert.table.id)
             {
                 let alone = cx.state.writes_once && !cx.state.reentry.calls_routines && (cx.autocommit || cx.state.unread);
-                state.bulk = Some(BulkWriter::new(&insert.table, Arc::new(insert.checks.clone()), alone)?);
+                let bulk = BulkWriter::new(&insert.table, Arc::new(insert.checks.clone()), alone)?;
+                state.bulk = Some(if cx.state.writes_once { bulk.with_ingestion(cx) } else { bulk });
             }
         }
         if insert.conflict.is_some() && fk::exclude::excludes(table) {

@@ -59,7 +59,8 @@ impl Loader {
         let (table, calls_volatile) = (relation.id, calls(per_row, &checks, is_volatile_call) || calls_functions(&checks));
         if !calls_volatile && !relation.triggers.may_fire(TriggerEvent::Insert) {
             let may_read = calls(per_row, &checks, |expr| matches!(expr, Expr::ExecutorCall { function, .. } if is_routine(function.0)));
-            return Ok(Loader { table, method: Method::Bulk(Box::new(BulkWriter::new(relation, checks, alone && !may_read)?)) });
+            let bulk = BulkWriter::new(relation, checks, alone && !may_read)?.with_ingestion(cx);
+            return Ok(Loader { table, method: Method::Bulk(Box::new(bulk)) });
         }
         let stored = if is_view(relation) { None } else { Some(Arc::new(TableWriter::new(relation)?)) };
         let writes_at_once = calls_volatile || stored.is_none() || relation.triggers.may_change_rows(TriggerEvent::Insert);

@@ -33,7 +33,7 @@ pub trait TableRecorder: Send + Sync {
 
 impl TableWriter {
     /// Schema changes record nothing of the rows that they rewrite.
-    fn recorder(&self, cx: &ExecContext<'_>) -> Result<Option<Arc<dyn TableRecorder>>> {
+    pub(in crate::exec) fn recorder(&self, cx: &ExecContext<'_>) -> Result<Option<Arc<dyn TableRecorder>>> {
         let newest = cx.functions.newer_catalog().unwrap_or(&cx.catalog);
         if cx.state.triggers.is_internal || !markers::are_needed(newest, self.relation.database) {
             return Ok(None);

@@ -99,7 +99,18 @@ impl PackWriter {
         self.bytes.len()
     }
 
-    fn push(&mut self, key: &[u8], value: &[u8]) {
+    /// Takes all entries out, and passes each key and value to `take`.
+    pub(in crate::exec) fn drain(&mut self, mut take: impl FnMut(&[u8], &[u8]) -> Result<()>) -> Result<()> {
+        let mut start = 0;
+        for (key_end, end) in self.ends.drain(..) {
+            take(&self.bytes[start..key_end], &self.bytes[key_end..end])?;
+            start = end;
+        }
+        self.bytes.clear();
+        Ok(())
+    }
+
+    pub(in crate::exec) fn push(&mut self, key: &[u8], value: &[u8]) {
         self.bytes.extend_from_slice(key);
         self.bytes.extend_from_slice(value);
         self.ends.push((self.bytes.len() - value.len(), self.bytes.len()));

@@ -22,6 +22,7 @@ use super::writer::TableWriter;
 use crate::catalog::descriptor::Oid;
 use crate::error::Result;
 use crate::exec::context::ExecContext;
+use crate::exec::ingest::StorageRequest;
 use crate::exec::large_values::LargeValues;
 use crate::exec::walk;
 use crate::plan::node::{Node, Plan, ScanLocks};
@@ -34,6 +35,7 @@ pub struct WrittenRows {
     keys: FxHashSet<Bytes>,
     /// The large values of the rows that it is about to write.
     pub(crate) large: LargeValues,
+    pub(crate) new_storage: StorageRequest,
 }
 
 impl WrittenRows {

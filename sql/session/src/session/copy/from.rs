@@ -154,17 +154,25 @@ impl Session {
             let writer = Box::pin(Loader::begin(relation, checks, &per_row, commit == Commit::WithStatement, &mut cx)).await?;
             (writer, cx.state)
         };
+        if self.may_replace_storage() {
+            state.allow_storage_request();
+        }
+        let mut last = false;
         loop {
             self.send_queued_notices(sink).await?;
             let (monitor, skipped) = (self.env.functions.statistics.monitor(), input.skipped());
             monitor.advance(|progress| (progress.rows_read, progress.rows_skipped, progress.bytes) = (rows_read, skipped, bytes_read));
-            let waiting = monitor.waits_for(WaitEvent::ClientRead);
-            let piece = sink.copy_next().await.map_err(|error| input.place(target, error))?;
-            drop(waiting);
-            let last = piece.is_none();
-            if let Some(piece) = piece {
-                bytes_read += piece.len() as u64;
-                input.feed(&piece).map_err(|error| input.place(target, error))?;
+            if let Some(table) = state.take_storage_request() {
+                Box::pin(self.replace_empty_storage(table)).await?;
+            } else {
+                let waiting = monitor.waits_for(WaitEvent::ClientRead);
+                let piece = sink.copy_next().await.map_err(|error| input.place(target, error))?;
+                drop(waiting);
+                last = piece.is_none();
+                if let Some(piece) = piece {
+                    bytes_read += piece.len() as u64;
+                    input.feed(&piece).map_err(|error| input.place(target, error))?;
+                }
             }
             let view = self.env.view.clone();
             let mut lender = self.lender().await?;
@@ -176,7 +184,7 @@ impl Session {
             let io = Io { session: &view, now: Some(cx.transaction_micros), catalog: Some(&*lookup) };
             writer.enter(&mut cx);
             let written = async {
-                while input.next(target, &mut row, io, last)? {
+                while !cx.state.has_storage_request() && input.next(target, &mut row, io, last)? {
                     if let Some(field) = outside_domain(&domains, &input, &row, &mut cx)? {
                         input.skip(target, field)?;
                         continue;
@@ -196,12 +204,13 @@ impl Session {
             let written = written.await;
             sequence::give_back(&mut cx).await;
             writer.leave(&mut cx);
-            let summary = input.summary().filter(|_| last && written.is_ok());
+            let is_complete = last && !cx.state.has_storage_request();
+            let summary = input.summary().filter(|_| is_complete && written.is_ok());
             for notice in std::mem::take(&mut input.notices).into_iter().chain(summary) {
                 sink.notice("NOTICE", &notice).await?;
             }
             written?;
-            if last {
+            if is_complete {
                 let finished: BoxFuture<'_, Result<u64>> = Box::pin(writer.finish(&mut cx));
                 return finished.await;
             }

@@ -1,12 +1,13 @@
 //! Publishes a transaction that changes the definitions of published tables.
 //!
-//! TRUNCATE, a rewrite, and attaching or detaching a partition move a table to other storage. The new storage has all rows at the timestamp of the
-//! commit, whether the transaction has written or only moved them.
+//! TRUNCATE, a rewrite, and attaching or detaching a partition move a table to other storage. So may a load into an empty table. The timestamps
+//! there do not tell written rows from moved ones, and ingested rows lie below the commit. So new storage is read whole.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use meridian_clock::Timestamp;
+use meridian_storage::Span;
 
 use super::super::consumer::Selection;
 use super::encoder::{Encoder, Types};
@@ -35,6 +36,8 @@ pub(super) struct SchemaChange<'s> {
 enum Sent {
     /// A TRUNCATE if that is published, and all rows.
     AllRows,
+    /// All rows: the table was empty.
+    Loaded,
     /// The rows that differ.
     Difference,
     /// The table was only rewritten. `writer_checks` has made sure of that.
@@ -62,11 +65,17 @@ impl SchemaChange<'_> {
             Some(sent) => *sent == Sent::AllRows && !old.table.operations.truncate,
             None => self.has_left(old),
         };
+        let is_filled =
+            |new: &&Arc<Source>| sent.get(&new.table.id) == Some(&Sent::Loaded) || !before.catalog.relations.contains_key(&new.table.id);
+        let filled: BTreeMap<Oid, &Arc<Source>> = after.all.iter().filter(is_filled).map(|new| (new.table.id, new)).collect();
         let mut window = Window::new(self.database, self.cancel);
         window.add_changes(before, (commit.prev(), commit), &has_earlier_writes).await?;
-        window.add_changes(after, (commit.prev(), commit), &|new| !sent.contains_key(&new.table.id)).await?;
+        window
+            .add_changes(after, (commit.prev(), commit), &|new| !sent.contains_key(&new.table.id) && !filled.contains_key(&new.table.id))
+            .await?;
         // After another move, a row that was moved and deleted would look like a transient one.
-        let fresh: BTreeSet<Oid> = moves.iter().filter(|moved| moved.is_truncated).map(|moved| moved.new.table.id).collect();
+        let fresh: BTreeSet<Oid> =
+            moves.iter().filter(|moved| moved.is_truncated).map(|moved| moved.new.table.id).chain(filled.keys().copied()).collect();
         window.add_transient_rows(before, commit, &|old| fresh.contains(&old.table.id) && !has_earlier_writes(old)).await?;
         window.add_transient_rows(after, commit, &|new| fresh.contains(&new.table.id)).await?;
         for old in emptied.iter().filter(|_| truncated.is_none()) {
@@ -74,6 +83,9 @@ impl SchemaChange<'_> {
         }
         for moved in replaced() {
             window.add_rows(&moved.new, commit, true).await?;
+        }
+        for new in filled.values() {
+            window.add_rows(new, commit, true).await?;
         }
         let (mut changes, mut differences) = (window.finish()?, Vec::new());
         for Move { old, new, .. } in moves.iter().filter(|moved| moved.sent == Sent::Difference) {
@@ -108,8 +120,7 @@ impl SchemaChange<'_> {
         let has_new_partition = after.all.iter().any(|new| new.table.partition.is_some() && before.find(new.table.id).is_none());
         let all_tables = || own::within_now(&types.seen, || Sources::of(before.catalog.clone(), self.of, &Selection::AllTables, None));
         let unpublished = has_new_partition.then(all_tables).transpose()?;
-        let markers = versions_between(self.database, markers::truncations(), self.commit.prev(), self.commit).await?;
-        let truncated: BTreeSet<Oid> = markers.iter().filter_map(|marker| markers::truncated_relation(&marker.key)).collect();
+        let (truncated, loaded) = (self.marked(markers::truncations()).await?, self.marked(markers::loads()).await?);
         let moved = after.all.iter().filter_map(|new| {
             let is_attached = |old: &&Arc<Source>| old.table.holder.id != new.table.holder.id;
             let old = before.find(new.table.id).or_else(|| unpublished.as_ref()?.find(new.table.id).filter(is_attached))?;
@@ -117,6 +128,7 @@ impl SchemaChange<'_> {
             let sent = match old.spans == new.spans {
                 true => return None,
                 false if is_truncated => Sent::AllRows,
+                false if loaded.contains(&new.table.id) => Sent::Loaded,
                 false if is_attached(&old) || old.relation.id != new.relation.id => Sent::Difference,
                 false if new.table.operations.truncate && old.table.operations.truncate => Sent::AllRows,
                 false if new.table.has_unmatched_rows(&old.table) => Sent::Nothing,
@@ -125,6 +137,12 @@ impl SchemaChange<'_> {
             Some(Move { old: old.clone(), new: new.clone(), sent, is_truncated })
         });
         Ok(moved.collect())
+    }
+
+    /// The relations for which the transaction has left a marker in `span`.
+    async fn marked(&self, span: Span) -> Result<BTreeSet<Oid>> {
+        let markers = versions_between(self.database, span, self.commit.prev(), self.commit).await?;
+        Ok(markers.iter().filter_map(|marker| markers::truncated_relation(&marker.key)).collect())
     }
 
     /// The relations whose TRUNCATE removes just the rows of `emptied`. `None`: it would remove more, or foreign keys would prevent it.

@@ -1,0 +1,84 @@
+//! Fills an index in the transaction that makes it. The entries are ingested if the index is new storage, and are ordinary writes otherwise.
+
+use std::sync::Arc;
+
+use meridian_clock::thresholds::{INGEST_FILE_BYTES, INGEST_LOAD_BYTES};
+use meridian_storage::{Key, Span};
+use meridian_txn::api::{Expect, LockStrength};
+
+use super::Filling;
+use super::sorted::{EntrySorter, SortedEntries};
+use crate::catalog::descriptor::RelationDescriptor;
+use crate::catalog::keys::index_prefix;
+use crate::error::Result;
+use crate::exec::context::{ExecContext, kv_error};
+use crate::plan::node::RowChecks;
+
+/// Bytes of one request of intents.
+const INTENT_BATCH_BYTES: usize = 1 << 20;
+
+/// Writes the entries of all rows into an index that only the caller's transaction knows. `lock`: the rows are locked, so that others wait; else the
+/// transaction fails if any has changed when it commits. `keep`: it may read the index itself.
+pub async fn fill_inside(
+    table: &Arc<RelationDescriptor>,
+    index: u32,
+    checks: &RowChecks,
+    lock: bool,
+    keep: bool,
+    cx: &mut ExecContext<'_>,
+) -> Result<()> {
+    let filling = Filling::new(table, index)?;
+    let mut sorter = EntrySorter::new(filling.layout().common_prefix().len(), cx);
+    filling.entries(checks, lock.then_some(LockStrength::Share), (&mut sorter, &mut |_, _| true), cx).await?;
+    let (entries, prefix) = (sorter.finish()?, Key::from(index_prefix(filling.table.storage_id, index)));
+    if cx.txn.can_ingest(&prefix) { ingest(&filling, entries, &prefix, cx).await } else { write(&filling, entries, keep, cx).await }
+}
+
+/// [`fill_inside`] without row locks. `false`: it has written nothing, because the index is large enough to be ingested.
+#[doc(hidden)]
+pub async fn fill_if_small(table: &Arc<RelationDescriptor>, index: u32, checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<bool> {
+    let filling = Filling::new(table, index)?;
+    let mut sorter = EntrySorter::new(filling.layout().common_prefix().len(), cx);
+    let is_small = filling.entries(checks, None, (&mut sorter, &mut |_, bytes| bytes < INGEST_LOAD_BYTES.get()), cx).await?;
+    if is_small {
+        write(&filling, sorter.finish()?, true, cx).await?;
+    }
+    Ok(is_small)
+}
+
+async fn ingest(filling: &Filling<'_>, mut entries: SortedEntries, prefix: &Key, cx: &mut ExecContext<'_>) -> Result<()> {
+    cx.cancel.run(cx.txn.begin_ingest(prefix)).await?.map_err(kv_error)?;
+    let mut last = Key::new();
+    loop {
+        cx.cancel.go_on().await?;
+        let batch = filling.portion(&mut entries, &mut last, INGEST_FILE_BYTES.get(), cx)?;
+        if batch.is_empty() {
+            return cx.cancel.run(cx.txn.finish_ingest(prefix)).await?.map_err(kv_error);
+        }
+        cx.cancel.run(cx.txn.ingest(prefix, batch)).await?.map_err(kv_error)?;
+    }
+}
+
+async fn write(filling: &Filling<'_>, mut entries: SortedEntries, keep: bool, cx: &mut ExecContext<'_>) -> Result<()> {
+    let (span, mut last) = (Span::prefix(filling.layout().common_prefix().to_vec()), Key::new());
+    let mut portion = filling.portion(&mut entries, &mut last, INTENT_BATCH_BYTES, cx)?;
+    let mut next = filling.portion(&mut entries, &mut last, INTENT_BATCH_BYTES, cx)?;
+    // Few entries are written with the rest of the transaction.
+    let lays = !next.is_empty() && cx.txn.can_lay(&span);
+    while !portion.is_empty() {
+        cx.cancel.go_on().await?;
+        if lays {
+            cx.cancel.run(cx.txn.lay(&span, portion, keep)).await?.map_err(kv_error)?;
+        } else {
+            cx.spill_writes().await?;
+            for (key, value) in portion {
+                cx.put(key, value, Expect::AsRead)?;
+            }
+        }
+        portion = std::mem::replace(&mut next, filling.portion(&mut entries, &mut last, INTENT_BATCH_BYTES, cx)?);
+    }
+    if lays {
+        cx.cancel.run(cx.txn.settle_laid()).await?.map_err(kv_error)?;
+    }
+    Ok(())
+}

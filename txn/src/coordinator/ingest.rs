@@ -1,0 +1,178 @@
+//! Loads a transaction's new storage with versions instead of intents, so that each row is written once. From cluster version 10.
+//!
+//! ```text
+//!   begin    the owner record, in a transaction of its own                        (Y5, `storage_owners`)
+//!   rows     sorted batches, a few at a time; each replica ingests a file         (Y2, Y4, `leaseholder::ingest`)
+//!   finish   from here on the transaction reads the rows                          (Y3, `new_storage`)
+//!   commit   publishes the storage in the catalog, and deletes the owner record
+//! ```
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use meridian_clock::Timestamp;
+use meridian_clock::memory::Charge;
+use meridian_clock::thresholds::INGEST_RANGE_BYTES;
+use meridian_storage::mvcc::AttemptId;
+use meridian_storage::{Key, Span, Version};
+use tokio::sync::oneshot;
+
+use super::new_storage::Load;
+use super::{Gateway, State, Txn, check_size, next_attempt, snapshot, storage_owners};
+use crate::api::{Expect, KvError};
+use crate::request::{Header, Request, Response};
+use crate::router::{Backoff, SendError, unexpected};
+
+/// Batches in flight while the statement fills the next one.
+const BATCHES_IN_FLIGHT: usize = 2;
+/// The first range of a load gets this fraction of [`INGEST_RANGE_BYTES`], since other tables may share its log.
+const FIRST_RANGE_DIVISOR: usize = 16;
+
+/// The batches of a running load. Dropping them ends their retries.
+pub(super) struct Batches {
+    in_flight: VecDeque<oneshot::Receiver<Result<Timestamp, KvError>>>,
+    bytes_until_split: usize,
+    failure: Option<KvError>,
+}
+
+fn not_running() -> KvError {
+    KvError::Internal("no load is running in this storage".into())
+}
+
+impl Txn {
+    /// See `KvTxn::can_ingest`.
+    pub(super) fn may_ingest(&self, prefix: &Key) -> bool {
+        let is_unused = self.new_storage.unread.get(prefix).is_some_and(|declared| *declared >= self.buffer.last_savepoint());
+        let is_writable = self.state == State::Open && !self.options.read_only && !self.only_reads && self.options.as_of.is_none();
+        let is_supported = self.gateway.router.all_know(Version::LARGE_CLUSTERS) && self.can_spill();
+        is_unused && is_writable && is_supported && !self.has_written_in(&Span::prefix(prefix.clone()))
+    }
+
+    pub(super) async fn begin_load(&mut self, prefix: &Key) -> Result<(), KvError> {
+        if !self.may_ingest(prefix) {
+            return Err(KvError::Internal("this storage cannot be ingested".into()));
+        }
+        self.new_storage.unread.remove(prefix);
+        // It commits like any large transaction, whose validation readers cannot outrun.
+        self.spilling(prefix);
+        let (gateway, record) = (self.gateway.clone(), storage_owners::record_key(prefix));
+        self.waited(gateway.router.distance_of(&record));
+        let owner = gateway.record_owner(prefix, self.attempt).await?;
+        self.buffer_write(record, None, Expect::AsRead)?;
+        let batches =
+            Batches { in_flight: VecDeque::new(), bytes_until_split: INGEST_RANGE_BYTES.get() / FIRST_RANGE_DIVISOR, failure: None };
+        self.new_storage
+            .loads
+            .insert(prefix.clone(), Load { seq: self.buffer.next_seq(), owner, highest: owner.0, batches: Some(batches) });
+        Ok(())
+    }
+
+    pub(super) async fn load_batch(&mut self, prefix: &Key, rows: Vec<(Key, Bytes)>) -> Result<(), KvError> {
+        let sizes = || rows.iter().map(|(key, value)| key.len() + value.len());
+        sizes().try_for_each(check_size)?;
+        let (Some((first, _)), Some((last, _)), bytes) = (rows.first(), rows.last(), sizes().sum::<usize>()) else { return Ok(()) };
+        if !first.starts_with(prefix) || !last.starts_with(prefix) || !rows.is_sorted_by(|a, b| a.0 < b.0) {
+            return Err(KvError::Internal("ingested rows must ascend within their storage".into()));
+        }
+        let (gateway, writer) = (self.gateway.clone(), next_attempt(&self.gateway, self.started));
+        let load = self.new_storage.loads.get_mut(prefix).ok_or_else(not_running)?;
+        let floor = load.owner.0.next();
+        let batches = load.wait_for_batches(BATCHES_IN_FLIGHT - 1).await?;
+        if batches.bytes_until_split == 0 {
+            batches.bytes_until_split = INGEST_RANGE_BYTES.get();
+            gateway.split_for_load(Key::copy_from_slice(first)).await;
+        }
+        batches.bytes_until_split = batches.bytes_until_split.saturating_sub(bytes);
+        let (mut answer, answered) = oneshot::channel();
+        batches.in_flight.push_back(answered);
+        self.gateway.router.tasks.spawn(async move {
+            let mut charge = Charge::default();
+            charge.set(&gateway.config.memory, bytes);
+            tokio::select! {
+                biased;
+                () = answer.closed() => {}
+                outcome = gateway.send_batch(writer, floor, rows) => drop(answer.send(outcome)),
+            }
+        });
+        Ok(())
+    }
+
+    pub(super) async fn finish_load(&mut self, prefix: &Key) -> Result<(), KvError> {
+        let load = self.new_storage.loads.get_mut(prefix).ok_or_else(not_running)?;
+        load.wait_for_batches(0).await?;
+        // A range that closes timestamps ahead has written in the future, and serves no read there yet.
+        self.gateway.wait_past(load.highest).await;
+        self.commit_floor = self.commit_floor.max(load.highest.next());
+        load.batches = None;
+        Ok(())
+    }
+
+    /// A commit would publish a part of a load that has failed or was cancelled.
+    pub(super) fn check_loads_finished(&self) -> Result<(), KvError> {
+        match self.new_storage.loads.values().any(|load| load.batches.is_some()) {
+            true => Err(KvError::Internal("a load has not finished; only rollback is possible".into())),
+            false => Ok(()),
+        }
+    }
+}
+
+impl Load {
+    /// Waits until at most `left` batches are in flight.
+    async fn wait_for_batches(&mut self, left: usize) -> Result<&mut Batches, KvError> {
+        let batches = self.batches.as_mut().ok_or_else(not_running)?;
+        while batches.failure.is_none() && batches.in_flight.len() > left {
+            match (&mut batches.in_flight[0]).await.unwrap_or_else(|_| Err(KvError::Unavailable("the node is shutting down".into()))) {
+                Ok(at) => self.highest = self.highest.max(at),
+                Err(error) => batches.failure = Some(error),
+            }
+            batches.in_flight.pop_front();
+        }
+        batches.failure.clone().map_or(Ok(batches), Err)
+    }
+}
+
+impl Gateway {
+    /// Begins a range at `key`, so that the allocator can spread the load. One node gains nothing by that.
+    async fn split_for_load(&self, key: Key) {
+        let router = &self.router;
+        if router.nodes().len() > 1
+            && let Err(error) = router.ask(&key, &router.system_header(), &Request::Split { key: key.clone() }).await
+        {
+            tracing::debug!(%error, "a load goes on without a split");
+        }
+    }
+
+    /// Sends `rows` to all their ranges at once, until each has answered. Returns their highest timestamp, which is at least `floor`.
+    async fn send_batch(self: &Arc<Self>, writer: AttemptId, floor: Timestamp, mut rows: Vec<(Key, Bytes)>) -> Result<Timestamp, KvError> {
+        let (router, mut highest, mut backoff) = (&self.router, floor, Backoff::new());
+        loop {
+            let (mut parts, mut rest) = (Vec::new(), &rows[..]);
+            while let Some((first, _)) = rest.first() {
+                let route = router.route(first).await?;
+                let (part, behind) = rest.split_at(rest.partition_point(|(key, _)| *key < route.span.end).max(1));
+                parts.push((route, part));
+                rest = behind;
+            }
+            let (header, mut sends, mut again) =
+                (Header { attempt: writer, read_ts: snapshot(&self.clock).max(floor) }, Vec::new(), Vec::new());
+            for (route, part) in &parts {
+                sends.push(router.send(route, &header, Request::Load { entries: part.to_vec() }));
+            }
+            for (answer, (_, part)) in join_all(sends).await.into_iter().zip(&parts) {
+                match answer {
+                    Ok(Response::Committed(at)) => highest = highest.max(at),
+                    Ok(other) => return Err(unexpected(&other)),
+                    Err(SendError::Kv(KvError::Overloaded(_)) | SendError::Stale | SendError::Unknown(_) | SendError::NoAnswer(_)) => {
+                        again.extend_from_slice(part);
+                    }
+                    Err(SendError::Kv(error)) => return Err(error),
+                }
+            }
+            let Some((first, _)) = again.first() else { return Ok(highest) };
+            backoff.pause_at(router, first, "a range does not answer").await?;
+            rows = again;
+        }
+    }
+}

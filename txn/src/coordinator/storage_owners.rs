@@ -1,0 +1,127 @@
+//! Owner records of new storage, and the cleanup of ingested rows whose transaction has not committed.
+//!
+//! ```text
+//!   CLUSTER_PREFIX ‖ 'o' ‖ prefix of the storage   →   Owner
+//! ```
+//! **(Y5) A transaction records itself as the owner before it ingests a row, and commits only if it deletes that very version of the record (C4).**
+//! Cleanup changes the record before it clears a row. So storage is either published whole or cleared. `tests/model/src/ingest.rs` is the model.
+//!
+//! Cleanup waits until the gateway says that the transaction has ended, because a running one reads its rows.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use meridian_clock::Timestamp;
+use meridian_replication::api::SystemKv;
+use meridian_storage::key::CLUSTER_PREFIX;
+use meridian_storage::mvcc::AttemptId;
+use meridian_storage::{Key, Span};
+use serde::{Deserialize, Serialize};
+
+use super::{Gateway, Txn};
+use crate::api::{Expect, KvError, KvTxn as _, TxnOptions};
+use crate::attempt;
+use crate::leaseholder::LOAD_AGE_MAX;
+use crate::request::{Request, Response, VersionId};
+use crate::router::unexpected;
+
+const RECORDS: &[u8] = &[CLUSTER_PREFIX, b'o'];
+const CLEAN_EVERY: Duration = Duration::from_secs(10);
+/// A transaction of this age counts as ended while its gateway does not answer.
+const UNREACHABLE_AGE_MAX: Duration = Duration::from_secs(24 * 3600);
+/// Tries to write a record.
+const TRIES_MAX: u32 = 5;
+
+#[derive(Clone, Copy, Serialize, Deserialize)]
+enum Owner {
+    Running(AttemptId),
+    /// Since when. The record stays until no batch of the load can arrive any more.
+    Abandoned(Timestamp),
+}
+
+fn malformed(error: postcard::Error) -> KvError {
+    KvError::Corruption(format!("the owner record of new storage: {error}"))
+}
+
+fn encode(owner: Owner) -> Result<Bytes, KvError> {
+    postcard::to_stdvec(&owner).map(Bytes::from).map_err(malformed)
+}
+
+pub(super) fn record_key(prefix: &[u8]) -> Key {
+    [RECORDS, prefix].concat().into()
+}
+
+/// The prefix of the storage, if `key` is that of a record.
+pub(super) fn recorded_prefix(key: &[u8]) -> Option<&[u8]> {
+    key.strip_prefix(RECORDS)
+}
+
+impl Gateway {
+    /// Writes the record in a transaction of its own, and returns its version.
+    pub(super) async fn record_owner(self: &Arc<Self>, prefix: &[u8], owner: AttemptId) -> Result<VersionId, KvError> {
+        let mut txn = Txn::begin(self.clone(), TxnOptions::default());
+        loop {
+            txn.put(record_key(prefix), encode(Owner::Running(owner))?, Expect::AsRead)?;
+            match txn.commit().await {
+                Err(KvError::Retry { .. }) if txn.restarts < TRIES_MAX => txn.restart(),
+                // The owner itself has certainly not committed.
+                Err(KvError::Ambiguous(why)) => return Err(KvError::Unavailable(why)),
+                outcome => return outcome.map(|at| (at, txn.attempt)),
+            }
+        }
+    }
+
+    /// Clears abandoned storage whenever this node leads the records.
+    pub(crate) async fn clean_abandoned_storage(self: Arc<Self>, kv: Arc<dyn SystemKv>) {
+        let records = Span::prefix(RECORDS);
+        loop {
+            tokio::time::sleep(CLEAN_EVERY).await;
+            if !self.router.leaseholders().serves_rows_in(&records) {
+                continue;
+            }
+            let Ok(found) = kv.scan(records.clone()).await else { continue };
+            for (key, value) in found {
+                if let Err(error) = self.clean(&*kv, key, value).await {
+                    tracing::debug!(%error, "the rows of a failed load are removed later");
+                }
+            }
+        }
+    }
+
+    async fn clean(&self, kv: &dyn SystemKv, key: Key, value: Bytes) -> Result<(), KvError> {
+        let (storage, now) = (Span::prefix(key.slice(RECORDS.len()..)), self.clock.now().latest);
+        let replace =
+            async |new| kv.compare_and_set(key.clone(), Some(value.clone()), new).await.map_err(|error| KvError::Unavailable(error.0));
+        match postcard::from_bytes(&value).map_err(malformed)? {
+            Owner::Running(owner) => {
+                if self.has_ended(owner).await && replace(Some(encode(Owner::Abandoned(now))?)).await? {
+                    self.clear(storage, Timestamp::ZERO).await?;
+                }
+            }
+            Owner::Abandoned(since) if now.since(since) > 2 * LOAD_AGE_MAX => {
+                self.clear(storage, Timestamp::ZERO).await?;
+                replace(None).await?;
+            }
+            Owner::Abandoned(_) => {}
+        }
+        Ok(())
+    }
+
+    async fn has_ended(&self, owner: AttemptId) -> bool {
+        let is_too_old = || self.clock.now().latest.since(attempt::started(owner)) > UNREACHABLE_AGE_MAX;
+        self.router.alive(owner).await.map_or_else(is_too_old, |is_alive| !is_alive)
+    }
+
+    /// Removes every version in `span`. No transaction may read there at or above `horizon`.
+    pub(crate) async fn clear(&self, span: Span, horizon: Timestamp) -> Result<(), KvError> {
+        let mut rest = Some(span);
+        while let Some(span) = rest {
+            match self.router.ask(&span.start.clone(), &self.router.system_header(), &Request::Clear { span, horizon }).await? {
+                Response::Resolved(left) => rest = left,
+                other => return Err(unexpected(&other)),
+            }
+        }
+        Ok(())
+    }
+}
