@@ -18,9 +18,10 @@ use crate::catalog::uses::Uses;
 use crate::error::Result;
 
 impl Session {
-    /// Whether the next statement may ask for new storage. A calling statement or a deferred check would go on using the old one.
+    /// Whether the next statement may ask for new storage. A calling statement, a bound portal or a deferred check would go on using the old one.
     pub(super) fn may_replace_storage(&self) -> bool {
-        let is_top_level = self.env.routines.depth == 0 && self.altered.is_none();
+        let is_top_level =
+            self.env.routines.depth == 0 && self.altered.is_none() && self.portals.values().all(|portal| portal.snapshot.is_none());
         is_top_level && self.txn.as_ref().is_some_and(|txn| txn.leased && txn.deferred.is_empty() && txn.view.rebuilt.is_empty())
     }
 

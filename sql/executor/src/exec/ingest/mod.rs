@@ -101,7 +101,9 @@ impl HeldRows {
         if cx.state.written.new_storage == StorageRequest::Refused {
             return Ok(false);
         }
-        self.is_candidate = self.is_candidate || is_replaceable(&cx.catalog, relation) && is_empty(relation, cx).await?;
+        // The table's lock would stop the writers of the tables that its foreign keys connect it with.
+        let is_alone = relation.table().is_some_and(|table| table.foreign_keys.is_empty() && table.referenced_by.is_empty());
+        self.is_candidate = self.is_candidate || is_alone && is_replaceable(&cx.catalog, relation) && is_empty(relation, cx).await?;
         if self.is_candidate && self.is_large() {
             cx.state.written.new_storage = StorageRequest::Pending(relation.id);
         }
