@@ -1,5 +1,5 @@
-//! A scan whose program reads blocks of columns ([`super::cache::columns`]). Where there are no blocks yet, it makes them of rows; where that cannot be,
-//! it reads rows.
+//! A scan whose program reads blocks of columns ([`super::cache::columns`]). Where there are no blocks yet, it makes them of rows. Where the cache
+//! cannot serve or keep a block, the scan packs one of its own snapshot and drops it afterwards.
 //!
 //! The program gets the same rows in the same order either way, and its output is digested as it comes. So validation (C3), which reads rows, finds the
 //! same. A gateway on this node takes the program's output as it is.
@@ -150,10 +150,10 @@ impl Leaseholders {
         for Piece { span, known } in pieces {
             done = match known {
                 Known::New(number) => self.run_new(progress, span, number, at)?,
-                Known::Rows => self.run_rows(progress, &span, at, usize::MAX, false)?,
+                Known::Rows => self.run_uncached(progress, &span, at)?,
                 Known::Read(number, packed) => match self.packed(state, progress, &span, number, packed)?.filter(|p| p.newest <= at) {
                     Some(packed) => progress.run_block(&packed).map(|()| span.end)?,
-                    None => self.run_rows(progress, &span, at, usize::MAX, false)?,
+                    None => self.run_uncached(progress, &span, at)?,
                 },
             };
             if progress.is_enough() {
@@ -192,8 +192,11 @@ impl Leaseholders {
                 Some(Needs::Packing(packer)) => packer,
                 Some(Needs::Nothing | Needs::Made(_)) | None => return self.run_rows(progress, &left, at, usize::MAX, true),
             };
+            if self.has_intent(&left)? {
+                return self.run_uncached(progress, &left, at);
+            }
             let before = progress.visits;
-            let Some((packed, next)) = self.pack(&left, packer, self.block_rows(), progress)? else {
+            let Some((packed, next)) = self.pack(&left, Timestamp::MAX, packer, self.block_rows(), progress)? else {
                 return self.run_rows(progress, &left, at, usize::MAX, true);
             };
             progress.rows += progress.visits - before;
@@ -203,13 +206,36 @@ impl Leaseholders {
                 progress.run_block(&packed)?;
                 start = piece.end;
             } else {
-                start = self.run_rows(progress, &piece, at, usize::MAX, false)?;
+                start = self.run_uncached(progress, &piece, at)?;
                 if start < piece.end {
                     break;
                 }
             }
         }
         Ok(start)
+    }
+
+    /// Runs over a few rows one by one, and then over blocks of the snapshot that nobody keeps. Answers up to where.
+    fn run_uncached(&self, progress: &mut Progress<'_>, span: &Span, at: Timestamp) -> Result<Key, KvError> {
+        let mut left = Span { start: self.run_rows(progress, span, at, (self.block_rows() / SHORT).max(1), false)?, end: span.end.clone() };
+        while !left.is_empty() && !progress.is_enough() {
+            if gives_up() {
+                return Err(given_up());
+            }
+            let packed = match progress.program.over_blocks().map(|program| program.needs(None)) {
+                Some(Needs::Packing(packer)) => self.pack(&left, at, packer, self.block_rows(), progress)?,
+                Some(Needs::Nothing | Needs::Made(_)) | None => None,
+            };
+            let Some((packed, next)) = packed else { return self.run_rows(progress, &left, at, usize::MAX, false) };
+            progress.run_block(&packed)?;
+            left.start = next;
+        }
+        Ok(left.start)
+    }
+
+    /// The cache keeps no block of such a span. Intents are read before versions (see `range`).
+    fn has_intent(&self, span: &Span) -> Result<bool, KvError> {
+        Ok(mvcc::first_intent(self.reader(), span).map_err(storage_error)?.is_some())
     }
 
     /// The block of a stretch that was read before, packed if need be. `None`: rows have to do.
@@ -225,7 +251,8 @@ impl Leaseholders {
         let made = match program.needs(packed.as_ref().map(|packed| &packed.block)) {
             Needs::Nothing => return Ok(packed),
             Needs::Made(block) => packed.map(|before| Packed { block, newest: before.newest }),
-            Needs::Packing(packer) => self.pack(span, packer, usize::MAX, progress)?.map(|(packed, _)| packed),
+            Needs::Packing(_) if self.has_intent(span)? => None,
+            Needs::Packing(packer) => self.pack(span, Timestamp::MAX, packer, usize::MAX, progress)?.map(|(packed, _)| packed),
         };
         if let Some(packed) = &made {
             state.lock().cache.columns.keep(&span.start, number, packed.clone());
@@ -233,29 +260,21 @@ impl Leaseholders {
         Ok(made)
     }
 
-    /// The newest versions of a stretch as a block of at most so many rows, and where it ends; `None` if there is an intent, or a row that fits no block.
+    /// A block of at most so many rows as of `at`, and where it ends; `None` if a row fits no block. The cache keeps those of `Timestamp::MAX`.
     fn pack(
         &self,
         span: &Span,
+        at: Timestamp,
         mut packer: Box<dyn Packer>,
         most: usize,
         progress: &mut Progress<'_>,
     ) -> Result<Option<(Packed, Key)>, KvError> {
         let (reader, mut fits, mut newest) = (self.reader(), true, Timestamp::ZERO);
-        // Intents before versions (see `range`).
-        mvcc::intents(reader, span, &mut |_, _| {
-            fits = false;
-            false
-        })
-        .map_err(storage_error)?;
-        if !fits {
-            return Ok(None);
-        }
-        if progress.is_roomy {
+        if progress.is_roomy && at == Timestamp::MAX {
             packer.keep_all();
         }
         let (mut rows, mut bytes, mut end) = (0, 0, None);
-        mvcc::scan(reader, span, Timestamp::MAX, Direction::Forward, &mut |key, version| {
+        mvcc::scan(reader, span, at, Direction::Forward, &mut |key, version| {
             if rows == most || (most < usize::MAX && bytes >= BLOCK_BYTES) {
                 end = Some(Key::copy_from_slice(key));
                 return false;

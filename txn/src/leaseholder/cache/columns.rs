@@ -6,7 +6,7 @@
 //!   any write      cuts the stretches and claims that its latches touch: the next scan packs anew there
 //! ```
 //! A block has the newest version of every key of its stretch, and the newest of all, tombstones included, is `newest`. It is kept only if its stretch, or the claim that it lies in, is
-//! still there under the number that it had before the rows were looked at. A reader at or above `newest` may read the block in peace: what lands later lands above it. Others read rows.
+//! still there under the number that it had before the rows were looked at. A reader at or above `newest` may read the block in peace: what lands later lands above it. Others pack their own.
 //!
 //! Where a scan had to read rows, what it read is only noted, and the next one packs it. What nobody has read for long goes, and as long as there is no room nothing new is kept.
 
@@ -70,7 +70,7 @@ pub enum Known {
     New(u64),
     /// It was read before, under this number, and has not changed since; and its block, if it has one that the reader may use.
     Read(u64, Option<Packed>),
-    /// It is to be read as rows, and nothing is to be noted: it is part of a longer stretch, say.
+    /// It is to be read from the engine, and nothing is to be noted: it is part of a longer stretch, say.
     Rows,
 }
 
