@@ -39,7 +39,24 @@ impl<T: Copy> Threshold<T> {
 #[cfg(debug_assertions)]
 fn is_lowered(position: usize) -> bool {
     static LOWERED: std::sync::LazyLock<Vec<bool>> = std::sync::LazyLock::new(|| lowered_by(&std::env::var(VARIABLE).unwrap_or_default()));
-    LOWERED[position]
+    LOWERED[position] || LOWERED_HERE.with_borrow(|lowered| lowered.get(position) == Some(&true))
+}
+
+#[cfg(debug_assertions)]
+thread_local! {
+    static LOWERED_HERE: std::cell::RefCell<Vec<bool>> = const { std::cell::RefCell::new(Vec::new()) };
+}
+
+/// Runs `work` as if the variable had the value `names` on this thread. For simulations, which use no other.
+#[doc(hidden)]
+#[cfg_attr(not(debug_assertions), allow(unused_variables, clippy::let_and_return))]
+pub fn with_lowered<T>(names: &str, work: impl FnOnce() -> T) -> T {
+    #[cfg(debug_assertions)]
+    let before = LOWERED_HERE.replace(lowered_by(names));
+    let outcome = work();
+    #[cfg(debug_assertions)]
+    LOWERED_HERE.set(before);
+    outcome
 }
 
 #[cfg(not(debug_assertions))]

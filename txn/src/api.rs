@@ -481,6 +481,10 @@ pub trait Kv: Send + Sync + fmt::Debug {
     async fn tell_of_wishes(&self) -> bool {
         false
     }
+    /// [`Kv::cuts`] of a span within one range, on its leaseholder's disk. Before cluster version 10 it is this node's.
+    async fn leaseholder_cuts(&self, span: &Span, parts: usize) -> Result<Vec<Key>, KvError> {
+        Ok(self.cuts(span, parts))
+    }
     /// Ascending keys inside of `span` that cut it into at most `parts` parts of about the same size, as far as its rows are on this node's disk. They serve
     /// callers that read some of the parts to learn about all. Empty if the span holds little or nothing.
     fn cuts(&self, span: &Span, parts: usize) -> Vec<Key> {

@@ -250,6 +250,17 @@ impl Kv for Node {
         self.broadcast.have_all_look().await
     }
 
+    async fn leaseholder_cuts(&self, span: &Span, parts: usize) -> Result<Vec<Key>, KvError> {
+        let router = &self.gateway.router;
+        if parts < 2 || self.has_lease_of(&span.start) || !router.all_know(meridian_storage::Version::LARGE_CLUSTERS) {
+            return Ok(self.cuts(span, parts));
+        }
+        match router.ask(&span.start, &router.system_header(), &Request::Cuts { span: span.clone(), parts: parts as u32 }).await? {
+            Response::Cuts(cuts) => Ok(cuts),
+            other => Err(unexpected(&other)),
+        }
+    }
+
     fn cuts(&self, span: &Span, parts: usize) -> Vec<Key> {
         self.gateway.router.leaseholders().stored_cuts(span, parts)
     }

@@ -206,6 +206,18 @@ impl Landing {
     }
 }
 
+/// Writes of rows that were read without locks, at the header's timestamp.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct PageWrite {
+    pub anchor: Key,
+    /// All that was read.
+    pub span: Span,
+    /// The sequence number of all writes.
+    pub seq: u64,
+    /// Ascending by key.
+    pub writes: Vec<(Key, Option<Bytes>)>,
+}
+
 /// A write about to land.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Write {
@@ -372,6 +384,14 @@ pub enum Request {
     PollCommits { span: Span, after: Timestamp },
     /// Writes versions into new storage, ascending by key (Y2, Y4). Each batch has an attempt id of its own. Answered with `Committed`.
     Load { entries: Vec<(Key, Bytes)> },
+    /// Answered with `Pushed` and the timestamp of its intents, or with `Done` if it is refused (W6).
+    WritePage(Box<PageWrite>),
+    /// Leaves a lock-only intent on `key`, so that no page around it can be written any more (W7). Answered with `Landed`.
+    FencePage { anchor: Key, key: Key },
+    /// Answered like `WritePage`, by whether `key` has the write with this sequence number.
+    FindPage { key: Key, seq: u64 },
+    /// `Kv::cuts` on the leaseholder's disk.
+    Cuts { span: Span, parts: u32 },
 }
 
 impl Request {
@@ -397,7 +417,7 @@ impl Request {
             Request::Scan(scan) => scan.lock.is_some(),
             Request::OnePhase { .. } | Request::CheckedOnePhase { .. } | Request::Intents { .. } | Request::Fill { .. } => true,
             Request::Spill { .. } | Request::BoundedOnePhase { .. } | Request::Export(_) | Request::Ingest { .. } => true,
-            Request::Load { .. } => true,
+            Request::Load { .. } | Request::WritePage(_) => true,
             _ => false,
         }
     }
@@ -527,6 +547,8 @@ pub enum Response {
     Pieces(Vec<(PieceId, Bytes)>),
     /// To `PollCommits`.
     Commits(PolledCommits),
+    /// To `Cuts`.
+    Cuts(Vec<Key>),
 }
 
 /// Why a range did not do as asked.

@@ -62,6 +62,10 @@ pub enum Mechanism {
     IngestedDuplicates,
     /// Y5: a commit deletes the owner record of its new storage, unless cleanup has changed that. Off: it deletes it in any state.
     StorageOwner,
+    /// W6: a page is written only if nothing in its span has changed since it was read. Off: over newer versions too.
+    PageUnchanged,
+    /// W7: the gateway fences a page that is not confirmed, and then looks whether it was written. Off: it takes the page for refused.
+    PageFence,
 }
 
 impl Mechanism {
@@ -93,6 +97,8 @@ impl Mechanism {
         Mechanism::IngestedReads,
         Mechanism::IngestedDuplicates,
         Mechanism::StorageOwner,
+        Mechanism::PageUnchanged,
+        Mechanism::PageFence,
     ];
 
     /// All of them.

@@ -321,6 +321,29 @@ pub trait KvTxn: Send {
     async fn settle_laid(&mut self) -> Result<(), KvError> {
         Ok(())
     }
+    /// Whether the rows of `span` can be changed with [`KvTxn::write_page`]: the transaction is large, and has not written there.
+    fn can_write_pages(&self, span: &Span) -> bool {
+        let _ = span;
+        false
+    }
+    /// The first page of a forward scan of such a span, without locks. The read counts only if the page is written.
+    async fn read_page(&mut self, scan: Scan) -> Result<Page, KvError> {
+        let _ = scan;
+        Err(KvError::Internal("this transaction writes no pages".into()))
+    }
+    /// Sends new values or deletes for rows of the page that was read last, ascending by key. The outcome of the page before must be known.
+    fn write_page(&mut self, writes: Vec<(Key, Option<Bytes>)>) -> Result<(), KvError> {
+        let _ = writes;
+        Err(KvError::Internal("this transaction writes no pages".into()))
+    }
+    /// Waits for the page that was sent last. `false`: none of it is written, and the caller has to read its rows again, with locks.
+    async fn is_page_written(&mut self) -> Result<bool, KvError> {
+        Ok(false)
+    }
+    /// Writes or deletes many index entries of rows that the transaction holds. The keys ascend.
+    async fn write_sorted(&mut self, entries: Vec<(Key, Option<Bytes>)>) -> Result<(), KvError> {
+        entries.into_iter().try_for_each(|(key, value)| self.write(key, value, Expect::AsRead))
+    }
     /// Declares the prefix of a table or an index as new storage. Nothing was ever stored there, other transactions learn of it only by this one's
     /// commit, and after a rollback it is never used again.
     fn declare_new_storage(&mut self, prefix: Key) {

@@ -16,11 +16,13 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use futures::StreamExt as _;
 use meridian_clock::Timestamp;
 use meridian_storage::{Key, Span};
 use tokio::sync::oneshot;
 
 use super::commit::Written;
+use super::page_writes::Pages;
 use super::spill::Spilled;
 use super::{State, Txn, check_size};
 use crate::api::KvError;
@@ -29,6 +31,8 @@ use crate::router::{Backoff, Router, SendError, unexpected};
 
 /// Portions on their way at a time.
 const PORTIONS_MAX: usize = 4;
+/// Ranges that get their parts of a portion at a time.
+const RANGES_AT_ONCE: usize = 32;
 
 /// What a transaction has laid early.
 pub(super) struct Bulk {
@@ -44,6 +48,7 @@ pub(super) struct Bulk {
     under_way: VecDeque<UnderWay>,
     /// The error of a portion. Its writes are lost, so the transaction cannot go on.
     pub failure: Option<KvError>,
+    pub pages: Option<Box<Pages>>,
 }
 
 /// A portion on its way.
@@ -60,7 +65,16 @@ pub(super) struct Landed {
 
 impl Bulk {
     pub fn new(anchor: Key) -> Self {
-        Bulk { anchor, spans: Vec::new(), spilled: None, highest: Timestamp::ZERO, portions: 0, under_way: VecDeque::new(), failure: None }
+        Bulk {
+            anchor,
+            spans: Vec::new(),
+            spilled: None,
+            highest: Timestamp::ZERO,
+            portions: 0,
+            under_way: VecDeque::new(),
+            failure: None,
+            pages: None,
+        }
     }
 
     /// Spans that cover all intents.
@@ -168,15 +182,19 @@ pub(super) async fn send_all<T: Clone + Send + Sync>(
     let (mut landed, mut backoff) = (Landed { highest: header.read_ts, locks: Vec::new() }, None);
     loop {
         let groups = router.group(&pending.iter().map(key_of).collect::<Vec<_>>()).await?;
-        let mut again = Vec::new();
-        for (route, of_range) in groups {
-            match router.send(&route, header, request(of_range.iter().map(|n| pending[*n].clone()).collect())).await {
+        let (mut again, mut sends) = (Vec::new(), Vec::with_capacity(groups.len()));
+        for (route, of_range) in &groups {
+            sends.push(router.send(route, header, request(of_range.iter().map(|n| pending[*n].clone()).collect())));
+        }
+        let answers: Vec<_> = futures::stream::iter(sends).buffered(RANGES_AT_ONCE).collect().await;
+        for (answer, (_, of_range)) in answers.into_iter().zip(&groups) {
+            match answer {
                 Ok(Response::Landed) => {}
                 Ok(Response::Pushed(to)) => landed.highest = landed.highest.max(to),
                 Ok(Response::Filled { at, left_out }) => {
                     landed.highest = landed.highest.max(at);
                     let replaced = (0..).zip(of_range).filter(|(place, _)| left_out.binary_search(place).is_err());
-                    landed.locks.extend(replaced.map(|(_, n)| key_of(&pending[n]).clone()));
+                    landed.locks.extend(replaced.map(|(_, n)| key_of(&pending[*n]).clone()));
                 }
                 Ok(other) => return Err(unexpected(&other)),
                 Err(SendError::Kv(KvError::Overloaded(_)) | SendError::Stale | SendError::Unknown(_) | SendError::NoAnswer(_)) => {

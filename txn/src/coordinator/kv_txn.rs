@@ -350,6 +350,38 @@ impl KvTxn for Txn {
         self.bulk_step(outcome)
     }
 
+    fn can_write_pages(&self, span: &Span) -> bool {
+        self.may_write_pages(span)
+    }
+
+    async fn read_page(&mut self, scan: Scan) -> Result<Page, KvError> {
+        self.count_read(false);
+        self.check_open()?;
+        self.note_scans(std::slice::from_ref(&scan));
+        let outcome = self.read_unlocked_page(scan).await;
+        self.check_snapshot()?;
+        self.settle(outcome)
+    }
+
+    fn write_page(&mut self, writes: Vec<(Key, Option<Bytes>)>) -> Result<(), KvError> {
+        self.check_open()?;
+        self.start_page_write(writes)
+    }
+
+    async fn is_page_written(&mut self) -> Result<bool, KvError> {
+        self.finish_page_write().await
+    }
+
+    async fn write_sorted(&mut self, entries: Vec<(Key, Option<Bytes>)>) -> Result<(), KvError> {
+        self.check_open()?;
+        if self.spilled().is_none() {
+            return entries.into_iter().try_for_each(|(key, value)| self.buffer_write(key, value, Expect::AsRead));
+        }
+        entries.iter().try_for_each(|(key, value)| super::check_size(key.len() + value.as_ref().map_or(0, Bytes::len)))?;
+        let outcome = self.spill_sorted(entries).await;
+        self.bulk_step(outcome)
+    }
+
     fn declare_new_storage(&mut self, prefix: Key) {
         self.new_storage.unread.insert(prefix, self.buffer.position());
     }

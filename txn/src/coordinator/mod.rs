@@ -14,6 +14,7 @@
 //! | `kv_txn` | the entry points |
 //! | `buffer`, `bulk` | writes and savepoints; intents of a bulk load, written early |
 //! | `spill`, `spilled_reads` | writes and locks that outgrow memory, as intents; reading them back |
+//! | `page_writes` | pages of a large UPDATE or DELETE, locked and written in one request |
 //! | `ingest`, `new_storage`, `storage_owners` | loads of new storage without intents; reading them back; their cleanup |
 //! | `change_records`, `recording` | records for change streams; their way to the leaseholders |
 //! | `fetch`, `pages`, `reads` | reads; many spans at once; the read set |
@@ -57,6 +58,7 @@ mod optimistic_check;
 mod optimistic_read;
 mod own_writes;
 mod packed_keys;
+mod page_writes;
 mod pages;
 mod prefetched_rows;
 mod private_spans;

@@ -154,6 +154,13 @@ impl Spilled {
         }
     }
 
+    /// Notes a page that is about to be sent.
+    pub fn note_page(&mut self, page: Extent, has_savepoints: bool) {
+        self.log.extend(has_savepoints.then(|| (page.first_seq, page.span.clone())));
+        self.is_spilling = true;
+        self.extend(page);
+    }
+
     /// Notes locks, which ascend by key.
     fn note_locks(&mut self, locks: &[SpilledLock]) {
         for of_index in locks.chunk_by(|a, b| index_prefix(&a.key) == index_prefix(&b.key)) {
@@ -250,6 +257,21 @@ impl Txn {
         let new = |(key, value)| (Write { key, value: Some(value), landing: Landing::Fresh(1) }, mark.clone());
         self.start_writes(vec![rows.into_iter().map(new).collect()]);
         Ok(())
+    }
+
+    /// See `KvTxn::write_sorted`.
+    pub(super) async fn spill_sorted(&mut self, entries: Vec<(Key, Option<Bytes>)>) -> Result<(), KvError> {
+        self.finish_spills().await?;
+        let (seq, mut drained) = (self.buffer.next_seq(), Vec::with_capacity(entries.len()));
+        for (key, value) in entries {
+            // The buffer lies over the spilled writes, so a key that is there stays there.
+            if self.buffer.writes(&key) {
+                self.buffer_write(key, value, Expect::AsRead)?;
+            } else {
+                drained.push(Drained { key, expect: Expect::AsRead, seq, value, history: Vec::new() });
+            }
+        }
+        self.send_writes(drained)
     }
 
     /// W2. The leaseholders hear of it before the next request that depends on it.

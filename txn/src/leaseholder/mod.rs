@@ -16,6 +16,7 @@
 //!   misses       what an evaluation did not find in memory; `disk_wait` has `read_pool` load it
 //!   write        one-phase commit, intents, resolution (C4, C8)
 //!   spill        writes and locks of a running transaction as intents; `spilled_reads` reads them back (W1–W4)
+//!   page_writes  the same for a page of rows that were not locked (W6, W7)
 //!   early_intents  how others read and lock beside those intents (W3, W5)
 //!   fill         entries of a new index, beside those who change its rows (F1)
 //!   export       versions for backups (B1); `change_buffer` spares its polls a scan
@@ -63,6 +64,7 @@ mod locks;
 mod merge;
 mod misses;
 mod paced;
+mod page_writes;
 mod range;
 mod read;
 mod read_pool;
@@ -451,6 +453,10 @@ impl Leaseholders {
                 Ok(Response::Done)
             }
             Request::LockedKeys { span } => state.locked_keys(header.attempt, span).map_err(refusal),
+            Request::Cuts { span, parts } => {
+                let _stay = heavy::stay().await;
+                Ok(Response::Cuts(self.stored_cuts(span, *parts as usize)))
+            }
             Request::Count { .. } | Request::Standing { .. } => {
                 let outcome = self.change(state, header, request).await;
                 // It may have had to wait for somebody else's lock on the row, and holds it now.
@@ -599,7 +605,9 @@ impl Leaseholders {
             Request::Fill { entries, .. } | Request::Load { entries } => entries.len(),
             Request::Ingest { entries } => entries.len(),
             // Only large transactions send this.
-            Request::ResolveSpan { .. } | Request::RollBackSpilled { .. } | Request::WritePieces { .. } => usize::MAX,
+            Request::ResolveSpan { .. } | Request::RollBackSpilled { .. } | Request::WritePieces { .. } | Request::WritePage(_) => {
+                usize::MAX
+            }
             _ => 0,
         };
         let is_ingested = matches!(request, Request::Fill { .. } | Request::Ingest { .. } | Request::Load { .. });
@@ -652,6 +660,9 @@ impl Leaseholders {
             Request::Fill { since, entries } => self.try_fill(state, header, *since, entries),
             Request::Ingest { entries } => self.try_ingest(state, header, entries),
             Request::Load { entries } => self.try_load(state, header, entries),
+            Request::WritePage(page) => self.try_write_page(state, header, page),
+            Request::FencePage { anchor, key } => self.try_fence_page(state, header, anchor, key),
+            Request::FindPage { key, seq } => self.try_find_page(state, header, key, *seq),
             Request::Spill { anchor, writes, marks } => self.try_spill(state, header, anchor, writes, marks),
             Request::SpillLocks { anchor, locks } => self.try_spill_locks(state, header, anchor, locks),
             Request::RollBackSpilled { span, savepoint, seq } => self.try_roll_back(state, header, span, *savepoint, *seq),
@@ -668,6 +679,7 @@ impl Leaseholders {
             | Request::UnlockKeys { .. }
             | Request::UnlockSpan { .. }
             | Request::LockedKeys { .. }
+            | Request::Cuts { .. }
             | Request::Clear { .. }
             | Request::Export(_)
             | Request::PollCommits { .. }

@@ -38,6 +38,7 @@ pub(super) fn first_key(request: &Request) -> Option<&Key> {
         Request::ResolveSpan { span, .. }
         | Request::Clear { span, .. }
         | Request::UnlockSpan { span, .. }
+        | Request::Cuts { span, .. }
         | Request::LockedKeys { span } => Some(&span.start),
         Request::Learn { key, .. }
         | Request::Release { key }
@@ -46,7 +47,10 @@ pub(super) fn first_key(request: &Request) -> Option<&Key> {
         | Request::Unlock { key, .. }
         | Request::Count { key, .. }
         | Request::GiveBack { key, .. }
+        | Request::FencePage { key, .. }
+        | Request::FindPage { key, .. }
         | Request::Standing { key } => Some(key),
+        Request::WritePage(page) => Some(&page.span.start),
         Request::Spill { writes, .. } => writes.first().map(|write| &write.key),
         Request::UnlockKeys { keys } => keys.first().map(|(key, _)| key),
         Request::SpillLocks { locks, .. } => locks.first().map(|lock| &lock.key),

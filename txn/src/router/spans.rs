@@ -32,7 +32,7 @@ pub(super) fn execute(range: RangeId, request: &Request) -> Span {
         Request::Scan(_) | Request::Scans { .. } => "kv.scan",
         Request::Validate { .. } => "kv.validate",
         Request::OnePhase { .. } | Request::BoundedOnePhase { .. } | Request::CheckedOnePhase { .. } => "kv.commit_one_phase",
-        Request::Intents { .. } | Request::Spill { .. } | Request::SpillLocks { .. } => "kv.write_intents",
+        Request::Intents { .. } | Request::Spill { .. } | Request::SpillLocks { .. } | Request::WritePage(_) => "kv.write_intents",
         Request::Stage { .. } | Request::CommitRecord { .. } | Request::Finish { .. } | Request::ReportCommit { .. } => "kv.write_record",
         Request::Count { .. } => "kv.next_value",
         _ => "kv.other",
