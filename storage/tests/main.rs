@@ -4,3 +4,4 @@ mod damage;
 mod disk_reads;
 mod encryption;
 mod engine_conformance;
+mod ingest;

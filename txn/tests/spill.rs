@@ -20,7 +20,7 @@ const KEYS: u8 = 24;
 type Rows = BTreeMap<Key, Bytes>;
 
 /// Two indexes, with half of the keys each.
-fn key(n: u8) -> Key {
+pub(crate) fn key(n: u8) -> Key {
     Key::from(vec![0x10, 0, 0, 0, 9, 0, 0, 0, 1 + n / (KEYS / 2), n])
 }
 
@@ -32,17 +32,17 @@ fn lock(strength: LockStrength, wait: LockWait) -> Option<Locking> {
     Some(Locking { strength, wait })
 }
 
-const FOR_UPDATE: Option<Locking> = Some(Locking { strength: LockStrength::Update, wait: LockWait::Block(None) });
+pub(crate) const FOR_UPDATE: Option<Locking> = Some(Locking { strength: LockStrength::Update, wait: LockWait::Block(None) });
 
-struct Store {
-    host: Arc<solo::Cluster>,
-    nodes: Vec<Arc<Node>>,
-    engine: Arc<MemoryEngine>,
+pub(crate) struct Store {
+    pub host: Arc<solo::Cluster>,
+    pub nodes: Vec<Arc<Node>>,
+    pub engine: Arc<MemoryEngine>,
 }
 
 impl Store {
     /// Node 1 leads the first keys, node 2 the others, node 3 none. Each key has the value `old`.
-    async fn new(seed: u64, proposal_bytes_max: usize) -> Self {
+    pub async fn new(seed: u64, proposal_bytes_max: usize) -> Self {
         let clock = || Clock::new(Arc::new(SimulatedClock::new(tokio::time::Instant::now(), 1_750_000_000_000_000_000))).unwrap();
         let (engine, config) = (Arc::new(MemoryEngine::new()), Config { proposal_bytes_max, ..Config::default() });
         let members = (0..3).map(|_| (clock(), TaskGroup::new())).collect();
@@ -61,7 +61,7 @@ impl Store {
         store
     }
 
-    fn begin(&self, node: usize) -> Box<dyn KvTxn> {
+    pub fn begin(&self, node: usize) -> Box<dyn KvTxn> {
         self.begin_at(node, Isolation::Serializable)
     }
 
@@ -71,7 +71,7 @@ impl Store {
         txn
     }
 
-    fn intents(&self) -> usize {
+    pub fn intents(&self) -> usize {
         let mut count = 0;
         mvcc::intents(&*self.engine, &table(), &mut |_, _| {
             count += 1;
@@ -97,16 +97,16 @@ impl Store {
         count
     }
 
-    async fn rows(&self) -> Rows {
+    pub async fn rows(&self) -> Rows {
         scan(&mut *self.begin(1), table(), Direction::Forward, 0, None).await.unwrap().into_iter().collect()
     }
 }
 
-async fn get(txn: &mut dyn KvTxn, n: u8, lock: Option<Locking>) -> Result<Got, KvError> {
+pub(crate) async fn get(txn: &mut dyn KvTxn, n: u8, lock: Option<Locking>) -> Result<Got, KvError> {
     Ok(txn.get(vec![Get { key: key(n), columns: Columns::All, lock }]).await?.remove(0))
 }
 
-async fn scan(
+pub(crate) async fn scan(
     txn: &mut dyn KvTxn,
     span: Span,
     direction: Direction,
@@ -124,7 +124,7 @@ async fn scan(
 }
 
 /// Locks and writes rows, and waits until they are spilled.
-async fn update(txn: &mut dyn KvTxn, rows: impl IntoIterator<Item = u8>, strength: LockStrength) {
+pub(crate) async fn update(txn: &mut dyn KvTxn, rows: impl IntoIterator<Item = u8>, strength: LockStrength) {
     for n in rows {
         get(txn, n, lock(strength, LockWait::Block(None))).await.unwrap();
         txn.put(key(n), "new".into(), Expect::AsRead).unwrap();
@@ -137,7 +137,7 @@ async fn spill(txn: &mut dyn KvTxn) {
     txn.settle_laid().await.unwrap();
 }
 
-fn value(text: &'static str) -> Result<Got, KvError> {
+pub(crate) fn value(text: &'static str) -> Result<Got, KvError> {
     Ok(Got::Value(Some(text.into())))
 }
 

@@ -29,7 +29,7 @@ macro_rules! file_tests {
 
 file_tests! {
     scripts, Kind::Script.files(), |name| answers_as_postgresql_15(Kind::Script, name, &[]);
-    aggregates applications atomic_bodies binder_rules bits bulk call_context call_counts casts_in_functions catalog changed_composites
+    aggregates applications atomic_bodies binder_rules bits bulk bulk_paths call_context call_counts casts_in_functions catalog changed_composites
     citext_comparison collated_letters collations collections composites conversions_and_collations cube current_of datetimes defaults
     dml dml_targets domains enums errors evaluation_order event_triggers exclusion execute_arguments expression_types extension_edges
     extensions folded_modifiers foreign_key_to_partition from_items fuzzystrmatch grammar hidden_names identity inherited_constraints
@@ -108,6 +108,6 @@ tests_with_switch! {
 // The files with the most kinds of plans and writes, on a node that changes its methods after a few rows.
 tests_with_switch! {
     low_thresholds, "MERIDIAN_LOW_THRESHOLDS" = "1";
-    aggregates bulk dml exclusion inverted joins keys_in_combination migrations nondeterministic_keys partition_foreign_keys subqueries
+    aggregates bulk bulk_paths dml exclusion inverted joins keys_in_combination migrations nondeterministic_keys partition_foreign_keys subqueries
     triggers_and_keys triggers_order
 }

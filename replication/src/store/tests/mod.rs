@@ -6,6 +6,8 @@ mod batching;
 mod closed_timestamps;
 mod groups;
 mod impaired_disks;
+#[cfg(debug_assertions)]
+mod ingest;
 mod single;
 mod snapshots;
 

@@ -1,0 +1,135 @@
+//! Loads of new storage without intents (Y2 to Y5). Each rule also runs with its mechanism switched off.
+#![cfg(debug_assertions)]
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use meridian_clock::Timestamp;
+use meridian_clock::controls::{Mechanism, switch_off_mechanisms};
+use meridian_storage::key::CLUSTER_PREFIX;
+use meridian_storage::mvcc::{self, Direction, Export, Selection};
+use meridian_storage::{Key, Span};
+use meridian_txn::api::*;
+use meridian_txn::solo::NetworkFaults;
+use tokio::time::sleep;
+
+use crate::spill::{Store, scan};
+
+static PREFIX: Key = Key::from_static(&[0x10, 0, 0, 0, 20]);
+
+fn rows(numbers: std::ops::Range<u8>) -> Vec<(Key, Bytes)> {
+    numbers.map(|n| ([&PREFIX[..], &[0, 0, 0, 1, n]].concat().into(), "loaded".into())).collect()
+}
+
+fn storage() -> Span {
+    Span::prefix(PREFIX.clone())
+}
+
+async fn load(txn: &mut dyn KvTxn, batches: [std::ops::Range<u8>; 2]) -> Result<(), KvError> {
+    txn.declare_new_storage(PREFIX.clone());
+    txn.begin_ingest(&PREFIX).await?;
+    for batch in batches {
+        txn.ingest(&PREFIX, rows(batch)).await?;
+    }
+    txn.finish_ingest(&PREFIX).await
+}
+
+async fn read(txn: &mut dyn KvTxn) -> Vec<(Key, Bytes)> {
+    scan(txn, storage(), Direction::Forward, 0, None).await.unwrap()
+}
+
+async fn owner_records(store: &Store) -> Vec<(Key, Bytes)> {
+    scan(&mut *store.begin(0), Span::prefix(vec![CLUSTER_PREFIX, b'o']), Direction::Forward, 0, None).await.unwrap()
+}
+
+/// `holds` must be true with the mechanism, and false without it.
+pub(crate) async fn assert_needs(mechanism: Mechanism, holds: impl AsyncFn(Store) -> bool) {
+    assert!(holds(Store::new(1, 0).await).await);
+    let _off = switch_off_mechanisms(&[mechanism]);
+    assert!(!holds(Store::new(1, 0).await).await, "it holds without {mechanism}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_load_lays_no_intent_and_survives_repeated_requests() {
+    for seed in 0..20 {
+        let store = Store::new(seed, 1 << 20).await;
+        store.nodes[0].split_at(rows(3..4).remove(0).0).await.unwrap();
+        store.host.set_network(NetworkFaults { answer_lost: 100, twice: 300, ..Default::default() });
+        let mut txn = store.begin(2);
+        load(&mut *txn, [0..5, 5..9]).await.unwrap();
+        assert_eq!((store.intents(), owner_records(&store).await.len()), (0, 1));
+        txn.commit().await.unwrap();
+        sleep(Duration::from_secs(30)).await;
+        assert_eq!((read(&mut *store.begin(0)).await, owner_records(&store).await), (rows(0..9), Vec::new()));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_archive_gets_rows_that_arrive_after_it_has_passed() {
+    assert_needs(Mechanism::IngestTimestamp, async |store| {
+        let mut txn = store.begin(2);
+        sleep(Duration::from_secs(1)).await;
+        let (node, archived) = (&store.nodes[0], store.nodes[0].now());
+        node.export(&Export::new(storage(), archived, Selection::Rows)).await.unwrap();
+        load(&mut *txn, [0..5, 5..9]).await.unwrap();
+        let changes = Export::new(storage(), txn.commit().await.unwrap(), Selection::Changes(archived));
+        mvcc::unpack_versions(node.export(&changes).await.unwrap().versions).unwrap().len() == 9
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_later_statements_read_a_load() {
+    assert_needs(Mechanism::IngestedReads, async |store| {
+        let mut txn = store.begin(2);
+        crate::spill::get(&mut *txn, 0, None).await.unwrap();
+        load(&mut *txn, [0..5, 5..9]).await.unwrap();
+        assert_eq!(read(&mut *txn).await, []);
+        txn.delete(rows(0..1).remove(0).0).unwrap();
+        txn.begin_statement();
+        read(&mut *txn).await == rows(1..9) && txn.commit().await.is_ok() && read(&mut *store.begin(0)).await == rows(1..9)
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_key_of_two_batches_fails_the_load_and_the_commit() {
+    assert_needs(Mechanism::IngestedDuplicates, async |store| {
+        let mut txn = store.begin(2);
+        load(&mut *txn, [0..5, 4..9]).await == Err(KvError::KeyExists { key: rows(4..5).remove(0).0 }) && txn.commit().await.is_err()
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_load_does_not_commit_once_cleanup_has_its_record() {
+    assert_needs(Mechanism::StorageOwner, async |store| {
+        let mut txn = store.begin(2);
+        load(&mut *txn, [0..5, 5..9]).await.unwrap();
+        let ((record, _), mut cleanup) = (owner_records(&store).await.remove(0), store.begin(0));
+        cleanup.delete(record).unwrap();
+        cleanup.commit().await.unwrap();
+        txn.commit().await.is_err()
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn cleanup_waits_for_the_transaction_and_then_leaves_nothing() {
+    for is_savepoint in [false, true] {
+        let store = Store::new(1, 1 << 20).await;
+        let is_stored = || mvcc::get(&*store.engine, &rows(0..1)[0].0, Timestamp::MAX).unwrap().is_some();
+        let mut txn = store.begin(2);
+        let savepoint = txn.savepoint();
+        load(&mut *txn, [0..5, 5..9]).await.unwrap();
+        sleep(Duration::from_secs(60)).await;
+        assert!(is_stored());
+        if is_savepoint {
+            txn.rollback_to(savepoint).unwrap();
+            txn.commit().await.unwrap();
+        }
+        drop(txn);
+        sleep(Duration::from_secs(180)).await;
+        assert!(!is_stored() && owner_records(&store).await.is_empty());
+    }
+}
