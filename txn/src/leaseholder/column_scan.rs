@@ -215,7 +215,7 @@ impl Leaseholders {
         Ok(start)
     }
 
-    /// Runs over a few rows one by one, and then over blocks of the snapshot that nobody keeps. Answers up to where.
+    /// Runs over a few rows one by one, and then over blocks of the snapshot that the scan drops afterwards. Answers up to where.
     fn run_uncached(&self, progress: &mut Progress<'_>, span: &Span, at: Timestamp) -> Result<Key, KvError> {
         let mut left = Span { start: self.run_rows(progress, span, at, (self.block_rows() / SHORT).max(1), false)?, end: span.end.clone() };
         while !left.is_empty() && !progress.is_enough() {

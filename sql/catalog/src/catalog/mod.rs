@@ -26,6 +26,7 @@
 //!   keys           where rows and index entries of a table live in the key space
 //!   login_secret   what keeps salts from telling which users exist
 //!   garbage        rows that nobody refers to any more are deleted
+//!   new_storage    storage that a transaction loads before its commit publishes it
 //!   backup         the catalog in backups, and how a restore replaces it
 //!   database_restore  one database of a backup, under new OIDs
 //!   templates      the databases template0 and template1

@@ -86,7 +86,7 @@ pub fn up_to(mut pieces: Vec<Piece>, end: &Key) -> Vec<Piece> {
     pieces.retain(|piece| piece.span.start < *end);
     if let Some(last) = pieces.last_mut().filter(|last| last.span.end > *end) {
         last.span.end = end.clone();
-        // Only a part of this stretch is wanted now, so it is read by rows.
+        // Only a part of this stretch is wanted now, so the scan does not use its block.
         if !matches!(last.known, Known::New(_)) {
             last.known = Known::Rows;
         }
