@@ -4,11 +4,12 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use meridian_storage::engine::DiskSpace;
+use meridian_storage::key::INDEX_PREFIX_BYTES;
 use serde::{Deserialize, Serialize};
 
 /// A range up to this size is copied in a moment, so it never waits for larger ones.
 pub(crate) const SMALL_RANGE_BYTES: u64 = 4 << 20;
-/// A store reports its replica counts for this many tables: those of which it has most.
+/// A store reports its replica counts for this many tables, and as many indexes: those of which it has most.
 const TABLES_MAX: usize = 64;
 
 /// The prefix that all keys of a table share. The co-located tables of a database count as one table.
@@ -17,6 +18,21 @@ pub(crate) type TablePrefix = [u8; 5];
 /// The table of the range that begins at `start`.
 pub(crate) fn table_of(start: &[u8]) -> TablePrefix {
     std::array::from_fn(|at| start.get(at).copied().unwrap_or(0))
+}
+
+/// The prefix that all keys of an index share.
+pub(crate) type IndexPrefix = [u8; INDEX_PREFIX_BYTES];
+
+/// The index of the range that begins at `start`.
+pub(crate) fn index_of(start: &[u8]) -> IndexPrefix {
+    std::array::from_fn(|at| start.get(at).copied().unwrap_or(0))
+}
+
+/// What a store has of one index.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct IndexUsage {
+    pub replicas: u32,
+    pub leases: u32,
 }
 
 /// The contents and free space of one store.
@@ -31,23 +47,29 @@ pub struct StoreUsage {
     pub reserve: u64,
     /// Replicas by table, for tables with more than one.
     tables: BTreeMap<TablePrefix, u32>,
+    /// The same by index. Which indexes are listed does not depend on leases, so moving a lease never changes what is known.
+    indexes: BTreeMap<IndexPrefix, IndexUsage>,
 }
 
 impl StoreUsage {
     /// The usage of a store with these replicas, each given by its first key and its bytes, in key order.
     pub fn of<'a>(replicas: impl IntoIterator<Item = (&'a [u8], u64)>, space: Option<DiskSpace>) -> Self {
-        let (mut bytes, mut tables) = (0, Vec::<(TablePrefix, u32)>::new());
+        let (mut bytes, mut tables, mut indexes) = (0, Vec::new(), Vec::new());
         for (start, size) in replicas {
             bytes += size;
-            match tables.last_mut() {
-                Some((table, count)) if *table == table_of(start) => *count += 1,
-                _ => tables.push((table_of(start), 1)),
-            }
+            count_in_order(&mut tables, table_of(start));
+            count_in_order(&mut indexes, index_of(start));
         }
-        tables.retain(|(_, count)| *count > 1);
-        tables.sort_by_key(|(_, count)| Reverse(*count));
-        tables.truncate(TABLES_MAX);
-        StoreUsage { bytes, tables: tables.into_iter().collect(), ..StoreUsage::default() }.with_space(space)
+        let indexes = largest(indexes).map(|(index, replicas)| (index, IndexUsage { replicas, leases: 0 })).collect();
+        StoreUsage { bytes, tables: largest(tables).collect(), indexes, ..StoreUsage::default() }.with_space(space)
+    }
+
+    /// Adds the leases that the store holds, each given by the first key of its range.
+    pub(crate) fn with_leases<'a>(mut self, starts: impl IntoIterator<Item = &'a [u8]>) -> Self {
+        for start in starts {
+            self.adjust_leases(index_of(start), 1);
+        }
+        self
     }
 
     pub(crate) fn with_space(self, space: Option<DiskSpace>) -> Self {
@@ -59,15 +81,49 @@ impl StoreUsage {
         self.tables.get(&table).copied().or((self.tables.len() < TABLES_MAX).then_some(0))
     }
 
+    /// The same for an index, with its leases.
+    pub(crate) fn index(&self, index: IndexPrefix) -> Option<IndexUsage> {
+        self.indexes.get(&index).copied().or((self.indexes.len() < TABLES_MAX).then_some(IndexUsage::default()))
+    }
+
+    pub(crate) fn indexes(&self) -> impl Iterator<Item = (&IndexPrefix, &IndexUsage)> {
+        self.indexes.iter()
+    }
+
+    /// Accounts for a lease that comes (`sign` 1) or goes (-1).
+    pub(crate) fn adjust_leases(&mut self, index: IndexPrefix, sign: i32) {
+        if let Some(usage) = self.indexes.get_mut(&index) {
+            usage.leases = usage.leases.saturating_add_signed(sign);
+        }
+    }
+
     /// Accounts for a replica that is about to come (`sign` 1) or go (-1).
-    pub(crate) fn adjust(&mut self, table: TablePrefix, bytes: u64, sign: i32) {
+    pub(crate) fn adjust(&mut self, table: TablePrefix, index: IndexPrefix, bytes: u64, sign: i32) {
         let change = i64::try_from(bytes).unwrap_or(i64::MAX) * i64::from(sign);
         self.bytes = self.bytes.saturating_add_signed(change);
         self.available = self.available.map(|available| available.saturating_add_signed(-change));
         if let Some(count) = self.replicas_of(table) {
             self.tables.insert(table, count.saturating_add_signed(sign));
         }
+        if let Some(usage) = self.index(index) {
+            self.indexes.insert(index, IndexUsage { replicas: usage.replicas.saturating_add_signed(sign), ..usage });
+        }
     }
+}
+
+/// Counts one more of `prefix`. Equal prefixes come one after the other.
+fn count_in_order<P: PartialEq>(counts: &mut Vec<(P, u32)>, prefix: P) {
+    match counts.last_mut() {
+        Some((last, count)) if *last == prefix => *count += 1,
+        _ => counts.push((prefix, 1)),
+    }
+}
+
+/// The counts that are worth reporting.
+fn largest<P>(mut counts: Vec<(P, u32)>) -> impl Iterator<Item = (P, u32)> {
+    counts.retain(|(_, count)| *count > 1);
+    counts.sort_by_key(|(_, count)| Reverse(*count));
+    counts.into_iter().take(TABLES_MAX)
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@
 //! **Diversity.** Two replicas are worth more the earlier their localities differ: regions before zones before the tiers after them. The worth of a set
 //! is the sum over its pairs. The weights are so far apart that no number of different zones outweighs one different region.
 //!
-//! **Balance** counts replicas, bytes, free space and the replicas of each table (`balance`).
+//! **Balance** counts replicas, bytes, free space, the replicas of each table, and the replicas and leases of each index (`balance`).
 //!
 //! **No thrashing.** Surplus is removed only above the replication factor, never because nodes became fewer. A move for balance needs a difference that
 //! the move itself cannot turn round ([`Policy::slack`]), and nothing is balanced while a node of the range is silent. A lease that follows its load asks
@@ -152,6 +152,7 @@ pub(crate) struct ClusterView<'a> {
 pub(crate) struct Decision {
     pub action: Action,
     /// For a replica that moves for balance: how many such replicas its node has more than the other.
+    /// For a lease: how much its move relieves a node that leads too much of the index.
     pub gap: u64,
 }
 
@@ -205,8 +206,8 @@ pub(crate) fn decide(
         return needed;
     }
     let better = view.prefer().or_else(|| view.tend_silent()).map(Decision::from).or(swap);
-    let for_load = || view.follow_load().or_else(|| view.bring_near()).or_else(|| view.balance_lease());
-    better.unwrap_or_else(|| for_load().unwrap_or(Action::Nothing).into())
+    let for_load = || view.follow_load().or_else(|| view.bring_near()).map(Decision::from);
+    better.or_else(for_load).or_else(|| view.balance_lease()).unwrap_or(Decision::from(Action::Nothing))
 }
 
 /// How many voters a range can have on so many nodes: as many as wanted, else the next lower odd number (an even one survives no more).
@@ -586,22 +587,33 @@ impl View<'_> {
         Some(Action::Replace { add, remove, why: Why::Load })
     }
 
-    /// The lease to a node that has clearly less to do, if it has so with this lease, too.
-    fn balance_lease(&self) -> Option<Action> {
+    /// The lease to a node that has clearly less to do, if it has so with this lease, too; or to one that leads less of the index.
+    fn balance_lease(&self) -> Option<Decision> {
         if !self.all_live() {
             return None;
         }
         let own = 1 + self.demand?.per_second() / REQUESTS_A_LEASE;
-        let to = self.emptiest(&self.heirs(&self.voters))?;
-        let (here, there) = (self.burden(self.us), self.burden(to));
-        let worth_it = to != self.us && here >= there + self.slack(there) && here - there >= 2 * own - 1;
-        worth_it.then_some(Action::TransferLease { to, why: Why::Balance })
+        let relief = |to: NodeId| self.stores.lease_relief((self.us, to), self.footprint, self.voters.len() + self.silent.len());
+        // The sum in `balance` falls by `own * (here - there - own) + relief`, and the margin is more than `own`.
+        let is_worth_it = |to: NodeId| {
+            let (here, there) = (self.burden(self.us), self.burden(to));
+            let margin = self.slack(there).max(2 * own - 1);
+            i128::from(own) * (i128::from(here) - i128::from(there) - i128::from(margin)) + i128::from(relief(to)) >= 0
+        };
+        let heirs = self.heirs(&self.voters);
+        let better = heirs.iter().copied().filter(|node| *node != self.us && self.would_keep(*node, &heirs) && is_worth_it(*node));
+        let to = better.min_by_key(|node| (Reverse(relief(*node)), self.burden(*node), *node))?;
+        Some(Decision { action: Action::TransferLease { to, why: Why::Balance }, gap: relief(to).max(0).unsigned_abs() })
+    }
+
+    /// Whether the load would leave the lease at `node`, rather than soon fetch it to one of `others`.
+    fn would_keep(&self, node: NodeId, others: &[NodeId]) -> bool {
+        !others.iter().any(|other| self.afar(*other).nearly_below(self.afar(node)))
     }
 
     /// The one of `nodes` with the least to do, of those from which the load would not soon fetch the lease away to another of them.
     fn emptiest(&self, nodes: &[NodeId]) -> Option<NodeId> {
-        let near = |node: &NodeId| !nodes.iter().any(|other| self.afar(*other).nearly_below(self.afar(*node)));
-        nodes.iter().copied().filter(near).min_by_key(|node| (self.burden(*node), *node))
+        nodes.iter().copied().filter(|node| self.would_keep(*node, nodes)).min_by_key(|node| (self.burden(*node), *node))
     }
 
     /// How many replicas or leases a node must have beyond `less` to give one away.

@@ -32,6 +32,8 @@ pub(super) struct Budget {
     lease_moves: u64,
     /// For balance: how many replicas may move, and how many do.
     replica_moves: (u64, u64),
+    /// The same for leases that leave a node which leads too much of an index. The total counts may be even then.
+    index_lease_moves: (u64, u64),
     live_nodes: u64,
     /// Between 0 and 1. It rounds shares, so that a share below one move is made now and then.
     chance: f64,
@@ -55,6 +57,7 @@ impl Budget {
     pub fn with_balance(mut self, nodes: &[Candidate], us: NodeId, most: u64, chance: f64) -> Self {
         let live = || nodes.iter().filter(|node| node.health == Health::Live);
         (self.live_nodes, self.chance, self.replica_moves) = (live().count() as u64, chance, (most, 0));
+        self.index_lease_moves = (most, 0);
         let (own, least) = (live().find(|node| node.id == us).map_or(0, burden), live().map(burden).min().unwrap_or(0));
         let most_leases = if most == 0 { 0 } else { most.max(own / LEASES_PER_MOVE) };
         self.lease_moves = self.share(own.saturating_sub(least)).min(most_leases);
@@ -85,6 +88,12 @@ impl Budget {
                 self.replica_moves.1 += u64::from(is_allowed);
                 is_allowed.then_some(Priority::Rationed)
             }
+            Step::Place(Action::TransferLease { why: Why::Balance, .. }) if gap > 0 => {
+                let (most, made) = self.index_lease_moves;
+                let is_allowed = made < self.share(gap).min(most);
+                self.index_lease_moves.1 += u64::from(is_allowed);
+                if is_allowed { Some(Priority::Rationed) } else { take(&mut self.lease_moves, Priority::Rationed) }
+            }
             Step::Place(Action::TransferLease { why: Why::Balance, .. }) => take(&mut self.lease_moves, Priority::Rationed),
             Step::Place(Action::Replace { why: Why::Load | Why::Wish, .. } | Action::AddNonVoter(_)) => {
                 take(&mut self.copies, Priority::Rationed)
@@ -106,10 +115,19 @@ mod tests {
     fn optional_copies_leave_room_for_repairs() {
         let mut budget = Budget::new(4, 1);
         let mut admits = |why: Why| {
-            let (step, footprint) =
-                (Step::Place(Action::Replace { add: NodeId(1), remove: NodeId(2), why }), Footprint { bytes: 1 << 30, table: [0; 5] });
+            let (step, footprint) = (Step::Place(Action::Replace { add: NodeId(1), remove: NodeId(2), why }), Footprint::new(&[], 1 << 30));
             budget.admit(&Planned { range: RangeId(1), step, footprint }, 0).is_some()
         };
         assert_eq!([Why::Wish, Why::Wish, Why::Dead, Why::Dead, Why::Dead].map(&mut admits), [true, false, true, true, false]);
+    }
+
+    #[test]
+    fn leases_of_a_crowded_index_move_although_the_totals_are_even() {
+        let mut budget = Budget::new(4, 0).with_balance(&[], NodeId(1), 2, 0.0);
+        let mut admits = |gap: u64| {
+            let step = Step::Place(Action::TransferLease { to: NodeId(2), why: Why::Balance });
+            budget.admit(&Planned { range: RangeId(1), step, footprint: Footprint::default() }, gap).is_some()
+        };
+        assert_eq!([0, 1000, 1000, 1000].map(&mut admits), [false, true, true, false]);
     }
 }

@@ -22,7 +22,7 @@ impl Forecast {
     /// Accounts for a step on a range that is asked for so many `requests` a second.
     pub fn foresee(&mut self, planned: &Planned, requests: u64) {
         let Step::Place(action) = planned.step else { return };
-        self.stores.foresee(action, planned.footprint);
+        self.stores.foresee(action, planned.footprint, self.us);
         let (add, remove) = action.changed_nodes();
         for node in &mut self.nodes {
             node.load.replicas = (node.load.replicas + u64::from(add == Some(node.id))).saturating_sub((remove == Some(node.id)).into());

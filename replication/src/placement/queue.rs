@@ -44,7 +44,6 @@ use crate::load_pattern::{LoadPattern, SPLIT_REQUESTS};
 use crate::registry::{Duty, Health, NodeLoad, Registry};
 use crate::span_config::borders::border_rows;
 use crate::span_config::{Wishes, is_system_key, span_config_rows};
-use crate::store_usage::table_of;
 
 /// How long a pass waits for one step before it starts the next.
 const STEP_WAIT: Duration = Duration::from_secs(1);
@@ -292,6 +291,7 @@ impl ReplicateQueue {
         // Beside nodes of older releases only those figures are balanced that they know too.
         let requests = if self.is_at(Version::NEGOTIATED) { requests } else { 0 };
         let usage = if self.is_at(Version::LARGE_CLUSTERS) { self.admin.usage() } else { None };
+        let usage = usage.map(|usage| usage.with_leases(ranges.iter().map(|range| &range.span.start[..])));
         self.registry.set_load(NodeLoad { replicas: self.admin.replica_count(), leases: ranges.len() as u64 }, requests);
         let nodes = self.registry.placement_statuses();
         (asked, Forecast { stores: Stores::new(self.registry.exchange_usage(usage), &nodes), nodes, us: self.us })
@@ -314,7 +314,7 @@ impl ReplicateQueue {
                 continue;
             }
             let demand = workload.of(range.id);
-            let footprint = Footprint { bytes: self.admin.range_bytes(range.id), table: table_of(&range.span.start) };
+            let footprint = Footprint::new(&range.span.start, self.admin.range_bytes(range.id));
             let (step, gap) = match self.split_of(range, &wishes, &forecast.nodes, demand.as_ref(), now) {
                 Some(split) => (split, 0),
                 None => {

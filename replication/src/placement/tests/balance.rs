@@ -13,7 +13,7 @@ use crate::allocator::{Candidate, ClusterView, Policy, decide, system_voters};
 use crate::api::{NodeId, RangeDescriptor};
 use crate::registry::{Duty, Health};
 use crate::span_config::SpanConfig;
-use crate::store_usage::{StoreUsage, table_of};
+use crate::store_usage::StoreUsage;
 
 const MIB: u64 = 1 << 20;
 const RESERVE: u64 = 1024 * MIB;
@@ -61,7 +61,8 @@ impl Model {
         let usage = |(node, disk): (&Candidate, &u64)| {
             let free = (disk + RESERVE).saturating_sub(self.on(node.id).map(|range| range.bytes).sum());
             let replicas = self.on(node.id).map(|range| (&range.descriptor.span.start[..], range.bytes));
-            (node.id, StoreUsage::of(replicas, Some(DiskSpace::new(free, RESERVE))))
+            let leases = self.on(node.id).filter(|range| range.lease == node.id).map(|range| &range.descriptor.span.start[..]);
+            (node.id, StoreUsage::of(replicas, Some(DiskSpace::new(free, RESERVE))).with_leases(leases))
         };
         Stores::new(self.nodes.iter().zip(&self.disks).map(usage).collect(), &self.nodes)
     }
@@ -72,7 +73,7 @@ impl Model {
             let mut is_moving = false;
             for at in 0..self.ranges.len() {
                 let (stores, range) = (self.stores(), &mut self.ranges[at]);
-                let footprint = Footprint { bytes: range.bytes, table: table_of(&range.descriptor.span.start) };
+                let footprint = Footprint::new(&range.descriptor.span.start, range.bytes);
                 let cluster = ClusterView { nodes: &self.nodes, stores: &stores, policy: &Policy::default(), us: range.lease };
                 let action = decide(&range.descriptor, footprint, &self.wish, Some(&range.demand), cluster).action;
                 is_moving |= apply(action, &mut range.descriptor, &mut range.lease, &mut self.nodes);
@@ -82,6 +83,20 @@ impl Model {
             }
         }
         panic!("placement does not come to rest");
+    }
+
+    /// How many of these ranges each node leads.
+    fn leases(&self, ranges: std::ops::Range<usize>) -> Vec<usize> {
+        self.nodes.iter().map(|node| self.ranges[ranges.clone()].iter().filter(|range| range.lease == node.id).count()).collect()
+    }
+
+    /// Three nodes with even totals: the first leads all `ranges` of one index, the others as many ranges elsewhere.
+    fn with_crowded_index(ranges: usize) -> Self {
+        let mut model = Model::new(&[1 << 20; 3], vec![(1, 0); ranges]);
+        for node in &mut model.nodes {
+            node.load.leases = ranges as u64;
+        }
+        model
     }
 
     fn sums(&self, of: impl Fn(&Range) -> u64) -> Vec<u64> {
@@ -99,6 +114,46 @@ fn each_table_is_spread() {
     model.settle();
     let of_first = model.sums(|range| (range.descriptor.span.start[4] == 1).into());
     assert!(is_even(&of_first, 115) && is_even(&model.sums(|_| 1), 110), "{of_first:?}");
+}
+
+#[test]
+fn no_node_of_six_leads_more_than_a_third_of_a_sharded_index() {
+    let mut model = Model::new(&[1 << 20; 6], vec![(1, 0); 32]);
+    for (at, range) in model.ranges.iter_mut().enumerate() {
+        range.descriptor.span = Span::prefix(vec![0x10, 0, 0, 1, 1, 0, 0, 0, at as u8 / 16, 0, at as u8 % 16]);
+    }
+    model.settle();
+    for leases in [model.leases(0..16), model.leases(16..32)] {
+        assert!(leases.iter().all(|led| *led <= 5), "{leases:?}");
+    }
+}
+
+#[test]
+fn leases_of_a_large_index_spread_although_the_totals_are_even() {
+    let mut model = Model::with_crowded_index(16);
+    model.settle();
+    assert_eq!(model.leases(0..16)[0], 7, "the share, and the totals do not bring any back");
+
+    let mut small = Model::with_crowded_index(7);
+    small.settle();
+    assert_eq!(small.leases(0..7), [7, 0, 0]);
+}
+
+#[test]
+fn load_and_lease_preferences_come_before_the_spread_of_an_index() {
+    let mut used = Model::with_crowded_index(16);
+    used.ranges.iter_mut().for_each(|range| range.demand = Demand(BTreeMap::from([(NodeId(1), 5_000)])));
+    used.settle();
+    assert_eq!(used.leases(0..16), [16, 0, 0]);
+
+    let mut preferred = Model::with_crowded_index(16);
+    for (node, region) in preferred.nodes.iter_mut().zip(["a", "a", "b"]) {
+        node.locality.0.push(("region".into(), region.into()));
+    }
+    preferred.wish.leases = vec![vec![crate::span_config::Constraint::region("a")]];
+    preferred.settle();
+    let leases = preferred.leases(0..16);
+    assert!(leases[1] >= 7 && leases[2] == 0, "{leases:?}");
 }
 
 #[test]
