@@ -34,7 +34,7 @@ simulate --seed S [--log FILTER] [--trace]
 Instead of what the seed says: --nodes N  --clients N  --keys N  --millis N  --slow SHARE  --ttl MILLIS  --faults A,B|none  --strikes 1,2|none
     --clock-error MILLIS  --narrow  --early  --counters  --wishes  --ahead  --spill  --changes  --evict  --cold
 With one long outage on 3, 5 or 9 nodes, during which clients must commit: --availability [--outage nodes|region|link|pause] [--ranges N]
-With SQL sessions instead of key-value clients: --sql [--scenarios A,B] [--level rc|rr|ser]
+With SQL sessions instead of key-value clients: --sql [--scenarios A,B] [--level rc|rr|ser] [--low-thresholds]
 With a mechanism of the protocol taken out (debug builds): --without CONTROL (may be repeated)";
 
 struct Options {
@@ -104,13 +104,15 @@ fn options() -> anyhow::Result<Option<Options>> {
             "--sql" => plan.sql = true,
             "--scenarios" => plan.scenarios = Some(list(&value()?, |word| Some(word.to_owned()))?),
             "--level" => plan.level = Some(Level::named(&value()?).context("--level wants rc, rr or ser")?),
+            "--low-thresholds" => plan.low_thresholds = true,
             "--without" => plan.controls.extend(list(&value()?, Mechanism::named)?),
             "--help" => return Ok(None),
             other => anyhow::bail!("unknown option {other}\n{HELP}"),
         }
     }
-    let Overrides { sql, scenarios, level, counters, wishes, ahead, changes, .. } = &options.overrides;
+    let Overrides { sql, scenarios, level, low_thresholds, counters, wishes, ahead, changes, .. } = &options.overrides;
     anyhow::ensure!(*sql || (scenarios.is_none() && level.is_none()), "--scenarios and --level need --sql");
+    anyhow::ensure!(!*low_thresholds || *sql && cfg!(debug_assertions), "--low-thresholds needs --sql and a debug build");
     anyhow::ensure!(
         !(*sql && (*counters || *wishes || *ahead || *changes)),
         "--counters, --wishes, --ahead and --changes are for key-value clients"

@@ -47,6 +47,7 @@ mod shrink;
 mod signal;
 #[cfg(feature = "sql")]
 pub mod sql;
+mod thresholds;
 mod wishes;
 mod workload;
 
@@ -97,8 +98,9 @@ pub fn run(plan: Plan, keep_trace: bool) -> Report {
         return run_here(plan, keep_trace);
     }
     // A new thread also begins with empty thread-local caches, whatever ran before.
-    let own = plan.clone();
-    match std::thread::Builder::new().stack_size(SQL_STACK_BYTES).spawn(move || run_here(own, keep_trace)) {
+    let (own, lowered) = (plan.clone(), thresholds::lowered(&plan.overrides));
+    let work = move || meridian_clock::thresholds::with_lowered(&lowered, || run_here(own, keep_trace));
+    match std::thread::Builder::new().stack_size(SQL_STACK_BYTES).spawn(work) {
         Ok(thread) => thread.join().unwrap_or_else(|_| Report::failed(plan, "the run has panicked".into())),
         Err(error) => Report::failed(plan, format!("no thread: {error}")),
     }

@@ -312,6 +312,8 @@ pub struct Overrides {
     pub sql: bool,
     /// Which scenarios they run.
     pub scenarios: Option<Vec<String>>,
+    /// They run with all thresholds lowered, in a debug build.
+    pub low_thresholds: bool,
     /// The isolation level of all of them.
     pub level: Option<Level>,
     /// Damage that the last audit has to find.
@@ -393,6 +395,9 @@ impl fmt::Display for Overrides {
         if let Some(scenarios) = &self.scenarios {
             write!(f, " --scenarios {}", list(scenarios.clone()))?;
         }
+        if self.low_thresholds {
+            write!(f, " --low-thresholds")?;
+        }
         if let Some(level) = self.level {
             write!(f, " --level {}", level.short())?;
         }
@@ -464,7 +469,7 @@ impl Plan {
         // As for reads in the past, nothing is promised about the timestamps of a node whose clock lies.
         faults.retain(|fault| *fault != Fault::Lie || !overrides.changes);
         // That run has a table with one voter, and compares with reads in the past.
-        let is_about_backups = overrides.scenarios.iter().flatten().any(|name| name == "backups");
+        let is_about_backups = overrides.scenarios.iter().flatten().any(|name| name.starts_with("backups"));
         faults.retain(|fault| !is_about_backups || ![Fault::Rot, Fault::Corrupt, Fault::Lie].contains(fault));
         let ttl = ttl(seed, &overrides, &faults).filter(|_| !is_about_backups);
         if ttl.is_some() && slow_share == 0.0 {
