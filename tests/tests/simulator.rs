@@ -222,6 +222,55 @@ mod controls_of_fragments {
 }
 
 #[cfg(all(debug_assertions, feature = "sql"))]
+mod controls_of_large_work {
+    use meridian_clock::controls::Mechanism;
+    use meridian_tests::sim::{Fault, Level};
+
+    use super::*;
+
+    fn scenario(name: &str, faults: Vec<Fault>) -> Overrides {
+        let (scenarios, level) = (Some(vec![name.into()]), Some(Level::ReadCommitted));
+        Overrides { sql: true, scenarios, level, faults: Some(faults), ..Overrides::default() }
+    }
+
+    #[test]
+    fn page_unchanged() {
+        assert_needs(Mechanism::PageUnchanged, 1, scenario("bulk_writes", Vec::new()), "in bulk_writes");
+    }
+
+    #[test]
+    fn page_fence() {
+        assert_needs(Mechanism::PageFence, 1, scenario("bulk_writes", vec![Fault::Loss, Fault::Replay]), "in bulk_writes");
+    }
+
+    #[test]
+    fn ingested_reads() {
+        assert_needs(Mechanism::IngestedReads, 1, scenario("bulk_writes", Vec::new()), "load and read");
+    }
+
+    #[test]
+    fn ingested_duplicates() {
+        assert_needs(Mechanism::IngestedDuplicates, 1, scenario("bulk_writes", Vec::new()), "load a duplicate");
+    }
+
+    #[test]
+    fn ingest_timestamp() {
+        assert_needs(Mechanism::IngestTimestamp, 1, scenario("backups_of_loads", Vec::new()), "differs from defaultdb");
+    }
+
+    #[test]
+    fn exchange_end() {
+        assert_needs(Mechanism::ExchangeEnd, 1, scenario("exchanges", vec![Fault::Crash, Fault::Loss]), "in exchanges");
+    }
+
+    #[test]
+    fn all_hold_under_the_faults_and_levels_of_their_seeds() {
+        let plan = |(name, seed): (&str, u64)| Plan::with(seed, Overrides { level: None, faults: None, ..scenario(name, Vec::new()) });
+        all_right([("bulk_writes", 2), ("bulk_writes", 3), ("exchanges", 2), ("exchanges", 3)].map(plan).into());
+    }
+}
+
+#[cfg(all(debug_assertions, feature = "sql"))]
 mod controls_of_regions {
     use meridian_clock::controls::Mechanism;
     use meridian_tests::sim::{Fault, Level};

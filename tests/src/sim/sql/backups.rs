@@ -23,6 +23,8 @@ use crate::sim::plan::{Level, Overrides};
 
 /// The name under which `--scenarios` asks for this run.
 pub const NAME: &str = "backups";
+/// The same run with a table that is ingested again and again. It has a name of its own so that the recorded seeds stay.
+pub const NAME_WITH_LOADS: &str = "backups_of_loads";
 const STEP_LIMIT: Duration = Duration::from_secs(150);
 const POLL: Duration = Duration::from_millis(700);
 /// A healthy cluster applies a proposal within this time.
@@ -34,9 +36,11 @@ const FIRST_DAY_MILLIS: u64 = 1_735_689_600_000;
 const SCHEMA: &str = "CREATE TABLE a (id int PRIMARY KEY, n int, note text); CREATE TABLE b (id int PRIMARY KEY, n int); CREATE INDEX ON b (n); \
     INSERT INTO a SELECT g, 0, md5(g::text) FROM generate_series(1, 24) g; INSERT INTO b SELECT g, 0 FROM generate_series(1, 12) g";
 const CONTENT: &str = "SELECT (SELECT string_agg(a::text, '' ORDER BY id) FROM a), (SELECT string_agg(b::text, '' ORDER BY n, id) FROM b)";
+const LOADED_SCHEMA: &str = "CREATE TABLE c (id int PRIMARY KEY, note text); INSERT INTO c VALUES (0, '')";
+const LOADED_CONTENT: &str = "(SELECT string_agg(c::text, '' ORDER BY id) FROM c)";
 
 pub fn is_chosen(overrides: &Overrides) -> bool {
-    overrides.scenarios.as_deref().is_some_and(|names| names == [NAME])
+    overrides.scenarios.as_deref().is_some_and(|names| names == [NAME] || names == [NAME_WITH_LOADS])
 }
 
 /// In a third of the seeds, the last node does not reach the target.
@@ -57,6 +61,9 @@ pub async fn run_phases(cluster: &Arc<Cluster>, rng: &mut Rng) -> Result<(), Str
     for number in 0..3 {
         clients.spawn(run.clone().write(Entropy::seeded(cluster.plan.seed).fork(&format!("writer {number}")).rng()));
     }
+    if run.has_loads() {
+        clients.spawn(run.clone().load(Entropy::seeded(cluster.plan.seed).fork("loader").rng()));
+    }
     run.fail_at_random(rng).await;
     run.lose_the_lone_node(rng).await?;
     clients.shutdown().await;
@@ -72,6 +79,10 @@ pub async fn run_phases(cluster: &Arc<Cluster>, rng: &mut Rng) -> Result<(), Str
 }
 
 impl Run {
+    fn has_loads(&self) -> bool {
+        self.cluster.plan.overrides.scenarios.iter().flatten().any(|name| name == NAME_WITH_LOADS)
+    }
+
     fn process(&self, node: usize) -> Result<Arc<Process>, String> {
         self.cluster.process(node).ok_or_else(|| format!("node {node} is down"))
     }
@@ -106,6 +117,9 @@ impl Run {
         until("SQL starts", async || self.sql(0, DATABASES[0], "CREATE DATABASE lone").await).await?;
         for database in DATABASES {
             self.sql(0, database, SCHEMA).await?;
+            if self.has_loads() {
+                self.sql(0, database, LOADED_SCHEMA).await?;
+            }
         }
         self.sql(0, DATABASES[0], "ALTER TABLE a SPLIT AT VALUES (1), (7), (13), (19)").await?;
         self.sql(0, DATABASES[1], "ALTER TABLE a CONFIGURE ZONE USING num_replicas = 1").await?;
@@ -150,6 +164,18 @@ impl Run {
             let (node, database) = (rng.random_range(0..self.cluster.plan.nodes), DATABASES[rng.random_range(0..2)]);
             _ = timeout(Duration::from_secs(5), self.sql(node, database, &statement)).await;
             sleep(Duration::from_millis(rng.random_range(50..600))).await;
+        }
+    }
+
+    /// Never returns. The archive passes the start of each transaction before its rows are ingested (Y2).
+    async fn load(self: Arc<Self>, mut rng: Rng) {
+        loop {
+            let (seconds, salt) = (rng.random_range(0..6_u32), rng.random_range(0..1000_u32));
+            let rows = format!("SELECT g, md5((g + {salt})::text) FROM generate_series(1, 20) g");
+            let block = format!("BEGIN; TRUNCATE c; SELECT pg_sleep({seconds}); INSERT INTO c {rows}; COMMIT");
+            let node = rng.random_range(0..self.cluster.plan.nodes);
+            _ = timeout(Duration::from_secs(15), self.sql(node, DATABASES[0], &block)).await;
+            sleep(Duration::from_millis(rng.random_range(500..3000))).await;
         }
     }
 
@@ -241,12 +267,13 @@ impl Run {
 
     async fn compare_copies(&self) -> Result<(), String> {
         let (names, copies) = (self.sql(0, DATABASES[0], "SELECT datname FROM pg_database").await?, self.copies.lock().clone());
+        let content = if self.has_loads() { format!("{CONTENT}, {LOADED_CONTENT}") } else { CONTENT.to_owned() };
         for (number, (source, at)) in copies.into_iter().enumerate() {
             // In nanoseconds, which are exact: a transaction that a backup has pushed commits right above its instant.
             let (copy, at) = (format!("copy{number}"), at * 1_000_000);
             if names.split(' ').any(|name| name == copy) {
-                let expected = self.sql(0, source, &format!("BEGIN AS OF SYSTEM TIME '{at}'; {CONTENT}; COMMIT")).await?;
-                let found = self.sql(0, &copy, CONTENT).await?;
+                let expected = self.sql(0, source, &format!("BEGIN AS OF SYSTEM TIME '{at}'; {content}; COMMIT")).await?;
+                let found = self.sql(0, &copy, &content).await?;
                 check(found == expected, format!("{copy} differs from {source} at {at}: {found} instead of {expected}"))?;
                 let findings = self.sql(0, &copy, "SELECT count(*) FROM meridian_check('b')").await?;
                 check(findings == "0", format!("the index of {copy} differs from its table"))?;

@@ -68,7 +68,7 @@ const SESSIONS_MIN: usize = 3;
 
 /// The names of all scenarios.
 pub fn scenario_names() -> impl Iterator<Item = &'static str> {
-    scenarios::named().map(|(name, _)| name).chain([upgrade::NAME, jobs::NAME, backups::NAME])
+    scenarios::named().map(|(name, _)| name).chain([upgrade::NAME, jobs::NAME, backups::NAME, backups::NAME_WITH_LOADS])
 }
 
 /// What the seed of a run with SQL stands for.

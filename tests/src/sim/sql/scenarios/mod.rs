@@ -4,12 +4,14 @@
 //! [`Claim`](super::script::Claim)s to its statements, and list it in [`ALL`]. PostgreSQL 15 decides which errors a script may expect.
 
 mod advisory;
+mod bulk_writes;
 mod catalog;
 mod change_streams;
 mod colocated;
 mod constraints;
 mod deadlocks;
 mod derived;
+mod exchanges;
 mod foreign_keys;
 mod forwarded_calls;
 mod fragments;
@@ -98,7 +100,7 @@ pub const ON_REQUEST: [(&str, Constructor); 6] = [
 ];
 
 /// More scenarios that run only by name. The length of [`ON_REQUEST`] is part of its released type.
-const MORE_ON_REQUEST: [(&str, Constructor); 14] = [
+const MORE_ON_REQUEST: [(&str, Constructor); 16] = [
     ("regional_tenants", regional_tenants::new),
     ("regional_keys", regional_keys::new),
     ("regional_payments", regional_payments::new),
@@ -113,6 +115,8 @@ const MORE_ON_REQUEST: [(&str, Constructor); 14] = [
     ("change_streams", change_streams::new),
     ("stream_events", stream_events::new),
     ("fragments", fragments::new),
+    ("bulk_writes", bulk_writes::new),
+    ("exchanges", exchanges::new),
 ];
 
 /// Every scenario that can be asked for by name.
