@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use meridian_clock::thresholds::with_lowered;
 use meridian_sql::catalog::descriptor::IndexDescriptor;
 use meridian_sql::catalog::keys::index_prefix;
 use meridian_sql::catalog::sharding::{PARAMETER, Shards};
@@ -90,6 +91,37 @@ fn the_shards_of_a_key_are_merged_in_order() {
 #[test]
 fn the_buckets_of_a_colocated_table_are_merged_in_order() {
     merges_in_order("(id int primary key, n int, body text) with (colocate_by = id)");
+}
+
+const BULK_CHANGES: [&str; 6] = [
+    "insert into t select g, g, g % 7 from generate_series(1, 120) g",
+    "update t set code = -code, kind = (kind + 1) % 7",
+    "update t set code = case id when 90 then 30 else -code end",
+    "update t set kind = 3 where id between 20 and 70 and id % 3 > 0",
+    "begin; update t set code = id; savepoint s; delete from t; rollback to s; commit",
+    "delete from t where id % 4 > 0",
+];
+
+async fn change_and_compare_with_an_ordinary_table() {
+    let gateways = Gateways::start(1).await;
+    let (mut plain, mut client) = (gateways.client(0).await, gateways.client(1).await);
+    plain.all("create schema plain; set search_path = plain; create table t (id int primary key, code int unique, kind int)").await;
+    client.all("create table t (id int primary key using hash with (bucket_count = 3), code int, kind int)").await;
+    client.all("create unique index on t (code) using hash; create index on t (kind) using hash with (bucket_count = 2)").await;
+    for statement in BULK_CHANGES {
+        let expected = plain.run(statement).await.err().map(|error| error.code.as_str().to_owned());
+        assert_eq!(client.run(statement).await.err().map(|error| error.code.as_str().to_owned()), expected, "{statement}");
+        let rows = "select * from t order by id";
+        assert_eq!(text(&mut client, rows).await, text(&mut plain, rows).await, "{statement}");
+        assert_eq!(text(&mut client, "select count(*) from meridian_check('t')").await, "0", "{statement}");
+    }
+}
+
+#[test]
+fn page_writes_keep_sharded_indexes_consistent() {
+    // The test has a thread of its own, so the thresholds are lowered around each poll.
+    let (low, mut test) = ("BATCH_ROWS,PAGE_WRITE_ROWS,WRITTEN_PAGE_ROWS", Box::pin(change_and_compare_with_an_ordinary_table()));
+    simulated(std::future::poll_fn(move |cx| with_lowered(low, || test.as_mut().poll(cx))));
 }
 
 #[test]

@@ -8,6 +8,7 @@ mod faults;
 mod health;
 mod jobs;
 mod lagging;
+mod loads;
 mod past;
 mod regions;
 mod rescue;

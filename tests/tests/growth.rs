@@ -1,5 +1,6 @@
 //! Clusters beyond three nodes and a few ranges, on real processes. The simulator checks the same under more faults (`sim::availability`).
 
+use std::collections::BTreeMap;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
@@ -178,6 +179,68 @@ async fn hundreds_of_ranges_find_new_leaseholders_and_go_quiet() -> Result<()> {
     cluster.servers[victim].kill()?;
     ensure!(client.execute("INSERT INTO t SELECT g, 0 FROM generate_series(2, 600) g", &[]).await? == RANGES - 1);
     wait_until("every range is idle", LIMIT, || cluster.each("ranges_idle").iter().sum::<u64>() >= RANGES).map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_node_of_six_leads_more_than_a_third_of_the_inserts_of_a_sharded_key() -> Result<()> {
+    const BUCKETS: usize = 16;
+    let mut cluster = Cluster::new("sharded-key")?;
+    cluster.add(6, &[])?;
+    let clients = futures::future::try_join_all((0..6).map(|node| cluster.client(node))).await?;
+    clients[0].batch_execute("CREATE TABLE event (id bigserial PRIMARY KEY USING HASH, n int)").await?;
+    wait_for_ranges(&clients[0], "FROM TABLE event", |ranges| {
+        let leases = |node: u64| ranges.iter().filter(|range| range.leaseholder == node).count();
+        ranges.len() >= BUCKETS && (1..=6).all(|node| 3 * leases(node) <= BUCKETS)
+    })
+    .await?;
+
+    // Request rates are averages over time, so inserts go on until every bucket has one.
+    let began = Instant::now();
+    loop {
+        for _ in 0..20 {
+            futures::future::try_join_all(clients.iter().map(|client| client.batch_execute("INSERT INTO event (n) VALUES (0)"))).await?;
+        }
+        let mut hot = clients[0].query("SHOW HOT RANGES", &[]).await?;
+        hot.retain(|range| range.get::<_, String>("table_name") == "event");
+        let mut led = BTreeMap::<i32, i64>::new();
+        for range in &hot {
+            *led.entry(range.get("leaseholder")).or_default() += range.get::<_, i64>("requests_per_second");
+        }
+        let total: i64 = led.values().sum();
+        if hot.len() >= BUCKETS && led.values().all(|requests| *requests * 3 <= total) {
+            return Ok(());
+        }
+        ensure!(began.elapsed() < LIMIT, "{} ranges get inserts; requests a second by node: {led:?}", hot.len());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn hot_ranges_name_an_ascending_index_and_the_statement_that_shards_it() -> Result<()> {
+    const STATEMENT: &str = "ALTER INDEX public.event_pkey SET (bucket_count = 16)";
+    let mut cluster = Cluster::new("ascending-key")?;
+    cluster.add(1, &[])?;
+    let client = cluster.client(0).await?;
+    client.batch_execute("CREATE TABLE event (id bigint PRIMARY KEY)").await?;
+    let (began, mut rows) = (Instant::now(), 0_i64);
+    let ascending = loop {
+        for _ in 0..50 {
+            rows += 1;
+            client.batch_execute(&format!("INSERT INTO event VALUES ({rows})")).await?;
+        }
+        let hot = client.query("SHOW HOT RANGES", &[]).await?;
+        if let Some(range) = hot.into_iter().find(|range| range.get::<_, Option<&str>>("load") == Some("ascending key")) {
+            break range;
+        }
+        ensure!(began.elapsed() < LIMIT, "no range has an ascending key after {rows} inserts");
+    };
+    let [table, index, hint] = ["table_name", "index_name", "hint"].map(|column| ascending.get::<_, String>(column));
+    ensure!(table == "event" && index == "event_pkey" && hint.ends_with(STATEMENT), "{table}, {index}: {hint}");
+
+    client.batch_execute(STATEMENT).await?;
+    let after =
+        client.query_one("SELECT reloptions::text, (SELECT count(*) FROM event) FROM pg_class WHERE relname = 'event_pkey'", &[]).await?;
+    assert_eq!((after.get::<_, &str>(0), after.get::<_, i64>(1)), ("{bucket_count=16}", rows));
+    Ok(())
 }
 
 /// A benchmark: `scripts/verify snapshot-rate`.

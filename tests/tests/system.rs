@@ -32,6 +32,7 @@ mod fuzz;
 mod growth;
 mod heavy;
 mod import;
+mod ingestion;
 mod isolation;
 mod literals;
 mod local_cluster;
