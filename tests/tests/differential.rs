@@ -8,7 +8,10 @@
 //! what is known of them stands in a `KNOWN.txt` of their own.
 //!
 //! Each file is a test with servers of its own: `scripts/test differential::files::scripts::joins`. `differential/files.rs` lists them.
+//! With `MERIDIAN_TEST_THREE_NODES=1`, three nodes answer the files for PostgreSQL 15 (`differential/cluster.rs`).
 
+#[path = "differential/cluster.rs"]
+mod cluster;
 #[path = "differential/files.rs"]
 mod files;
 #[path = "differential/notifications.rs"]
@@ -27,6 +30,8 @@ use meridian_tests::differential::servers::{DATABASE, Meridian, Postgres, USER};
 use meridian_tests::differential::sides::Sides;
 use meridian_tests::differential::tables;
 
+use self::cluster::{Cluster, Splitter};
+
 /// How many statements there are at least: with those made from seeds (`random.rs`) more than 10,000.
 const STATEMENTS_MIN: usize = 5_000;
 
@@ -34,6 +39,8 @@ const STATEMENTS_MIN: usize = 5_000;
 struct Tally {
     failures: String,
     failed: usize,
+    /// Whether several nodes have led one table.
+    has_spread: bool,
 }
 
 impl Tally {
@@ -88,22 +95,53 @@ impl Kind {
     }
 }
 
-/// Runs one file on both servers. A listed difference excuses only the first occurrence of its statement, in the order of the files' names.
+/// What answers on Meridian's side.
+#[derive(Clone, Copy)]
+enum Ours<'a> {
+    Node(&'a Meridian),
+    Cluster(&'a Cluster),
+}
+
+impl Ours<'_> {
+    fn port(self) -> u16 {
+        match self {
+            Ours::Node(node) => node.port,
+            Ours::Cluster(cluster) => cluster.gateway_port(),
+        }
+    }
+}
+
 fn answers_as_postgresql_15(kind: Kind, name: &str, server_env: &[(&str, &str)]) -> anyhow::Result<()> {
+    if std::env::var_os("MERIDIAN_TEST_THREE_NODES").is_some() {
+        return ensure_same_answers(kind, name, Ours::Cluster(&Cluster::start(server_env)?)).map(drop);
+    }
+    ensure_same_answers(kind, name, Ours::Node(&Meridian::start_with_env(server_env)?)).map(drop)
+}
+
+/// For a file with a table that is large enough to be spread.
+fn three_nodes_answer_as_postgresql_15(name: &str) -> anyhow::Result<()> {
+    let cluster = Cluster::start(&[("MERIDIAN_LOW_THRESHOLDS", "1")])?;
+    let tally = ensure_same_answers(Kind::Script, name, Ours::Cluster(&cluster))?;
+    ensure!(tally.has_spread, "no table of {name} had several leaseholders");
+    Ok(())
+}
+
+/// Runs one file on both servers. A listed difference excuses only the first occurrence of its statement, in the order of the files' names.
+fn ensure_same_answers(kind: Kind, name: &str, ours: Ours<'_>) -> anyhow::Result<Tally> {
     let files = kind.files()?;
     let position = files.iter().position(|file| stem(file) == name).with_context(|| format!("there is no file {name}"))?;
     let mut known = kind.known_differences()?;
     for earlier in &files[..position] {
         kind.statements(earlier)?.iter().for_each(|sql| _ = known.remove(sql));
     }
-    let (postgres, meridian) = (Postgres::start()?, Meridian::start_with_env(server_env)?);
+    let postgres = Postgres::start()?;
     let mut tally = Tally::default();
     match kind {
-        Kind::Script => run_file(&files[position], name, [postgres.port, meridian.port], &mut known, &mut tally)?,
-        Kind::Table => run_table(&files[position], &mut Sides::new(postgres.port, meridian.port), &mut known, &mut tally)?,
+        Kind::Script => run_file(&files[position], name, postgres.port, ours, &mut known, &mut tally)?,
+        Kind::Table => run_table(&files[position], &mut Sides::new(postgres.port, ours.port()), &mut known, &mut tally)?,
     }
     ensure!(tally.failed == 0, "{} unlisted differences:\n{}", tally.failed, tally.failures);
-    Ok(())
+    Ok(tally)
 }
 
 #[test]
@@ -144,20 +182,33 @@ fn database_options(text: &str) -> &str {
 }
 
 /// Runs one scenario in a fresh database on both sides.
-fn run_file(file: &Path, name: &str, ports: [u16; 2], known: &mut BTreeMap<String, String>, tally: &mut Tally) -> anyhow::Result<()> {
+fn run_file(
+    file: &Path,
+    name: &str,
+    postgres_port: u16,
+    meridian: Ours<'_>,
+    known: &mut BTreeMap<String, String>,
+    tally: &mut Tally,
+) -> anyhow::Result<()> {
     let text = std::fs::read_to_string(file).with_context(|| format!("reading {}", file.display()))?;
     let database = format!("d_{name}");
-    let options = database_options(&text);
+    let (options, ports) = (database_options(&text), [postgres_port, meridian.port()]);
     for port in ports {
         let answer = Client::connect(port, USER, DATABASE)?.simple(&format!("CREATE DATABASE {database}{options}"))?;
         ensure!(answer.error.is_none(), "creating {database} on port {port}: {:?}", answer.error);
     }
     let mut sides = ports.map(|port| Side { port, database: database.clone(), sessions: BTreeMap::new() });
+    let mut splitter = matches!(meridian, Ours::Cluster(_)).then(|| Splitter::connect(meridian.port(), &database)).transpose()?;
     for statement in corpus::statements(&text) {
         let [theirs, ours] = sides.each_mut().map(|side| side.ask(&statement));
         let report = compare(&theirs, &ours, &statement);
         tally.count(report, known.remove(&statement.sql), &format!("{name}.sql:{}: {}", statement.line, statement.sql));
+        let is_committed = matches!(&ours[1], Ok(answer) if answer.error.is_none() && answer.state == b'I');
+        if let Some(splitter) = splitter.as_mut().filter(|_| is_committed) {
+            splitter.split_after(&statement.sql)?;
+        }
     }
+    tally.has_spread = splitter.is_some_and(|splitter| splitter.has_spread());
     Ok(())
 }
 

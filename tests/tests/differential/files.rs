@@ -1,6 +1,6 @@
 //! One test for each file of `tests/differential`. A file that is missing from its list fails `every_file_is_listed`.
 
-use super::{Kind, answers_as_postgresql_15, release_18, stem};
+use super::{Kind, answers_as_postgresql_15, release_18, stem, three_nodes_answer_as_postgresql_15};
 
 /// A module with one test for each name. `$files` finds the files on disk, and `$run` runs one by its name.
 macro_rules! file_tests {
@@ -35,10 +35,10 @@ file_tests! {
     extensions folded_modifiers foreign_key_to_partition from_items fuzzystrmatch grammar hidden_names identity inherited_constraints
     intarray introspection inverted joins jsonpath keys_in_combination large_writes layout_orders locale_ascii locale_indexes locale_language
     locale_partitions locale_sql_ascii loops ltree merge_inheritance merge_moved_rows migrations modifiers_and_order network newer_function_names
-    nondeterministic_keys notations_and_types number_limits numbers old_dumps once output_and_input_forms overridden_functions padded_attributes
+    nondeterministic_keys notations_and_types number_limits numbers old_dumps once output_and_input_forms overridden_functions padded_attributes page_writes
     parameter_places parameter_types partition_column_order partition_foreign_keys partition_keys_dropped partitions patterns plans publications
     point_statements policies policies_by_reads prepared_literals printed_definitions printed_table_functions properties queue ranges rare_conversions
-    record_types regression rewritten_forms rights routine_dependencies routine_names_and_modifiers routines routines_in_indexes row_changed_once
+    record_types regression repartitioned_joins rewritten_forms rights routine_dependencies routine_names_and_modifiers routines routines_in_indexes row_changed_once
     row_in savepoints schema search sequences settings_within_statements shapes small_conversions sort_operators sql_json_names stored
     stored_collations strings subqueries subquery_operators system_columns table_options table_statistics tablefunc templates
     temporary_routines triggers triggers_and_keys triggers_catalog triggers_order triggers_reentrant type_collations user_casts
@@ -109,5 +109,20 @@ tests_with_switch! {
 tests_with_switch! {
     low_thresholds, "MERIDIAN_LOW_THRESHOLDS" = "1";
     aggregates bulk bulk_paths dml exclusion inverted joins keys_in_combination migrations nondeterministic_keys partition_foreign_keys subqueries
-    triggers_and_keys triggers_order
+    page_writes repartitioned_joins triggers_and_keys triggers_order
+}
+
+/// The files about large work, with low thresholds and with tables that several nodes lead.
+mod three_nodes {
+    use super::*;
+
+    #[test]
+    fn page_writes() -> anyhow::Result<()> {
+        three_nodes_answer_as_postgresql_15("page_writes")
+    }
+
+    #[test]
+    fn repartitioned_joins() -> anyhow::Result<()> {
+        three_nodes_answer_as_postgresql_15("repartitioned_joins")
+    }
 }
