@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   sample         rows of a table: a small one is gone through, of a large one some are read everywhere
+//!   strata         cuts a large table into parts, on all nodes, and estimates the rows of each
 //!   column         a column's sample → different values, the most common ones, a histogram, correlation with the order of rows
 //!   together       different values of several columns at once, and common ones: what CREATE STATISTICS asks for, and what indexes begin with
 //!   objects        statistics objects: expressions, distinct counts, functional dependencies, common combinations
@@ -19,6 +20,7 @@ pub mod gather;
 mod objects;
 mod sample;
 mod sketch;
+mod strata;
 mod together;
 mod vector_drift;
 

@@ -5,7 +5,7 @@
 //!   more                    the table is cut into strata that take as much space each; a few looks tell how many rows each has; then ROWS_TOGETHER rows are read from as many
 //!                           places as make up the sample
 //! ```
-//! So the work has a bound whatever the table's size. Where nobody can cut (no replica is on this node), all rows pass.
+//! So the work has a bound whatever the table's size. Where nobody can cut ([`super::strata`]), all rows pass.
 //!
 //! Nothing depends on these reads: the transaction glances.
 
@@ -31,21 +31,15 @@ use crate::exec::scan::layout::EntryReader;
 use crate::types::Datum;
 
 /// Rows up to which a table is gone through.
-const PASS_ROWS: u64 = if cfg!(test) { 2_000 } else { 150_000 };
+pub(super) const PASS_ROWS: u64 = if cfg!(test) { 2_000 } else { 150_000 };
 /// Rows of a page while they all pass; 0: as many as a page takes.
 const PAGE_ROWS: u64 = if cfg!(test) { 500 } else { 0 };
 /// Memory that a sample may take; one of wide rows has fewer of them.
 const SAMPLE_BYTES: usize = 64 << 20;
-/// Parts of a large table that are looked at one by one.
-const STRATA: usize = 64;
-/// Fewer are no better than going through the table.
+/// Fewer strata are no better than going through the table.
 const STRATA_MIN: usize = 4;
 /// Rows that are read at one place.
 const ROWS_TOGETHER: usize = 10;
-/// Rows that are counted in one go to tell how many a stratum has.
-const COUNTED: u64 = if cfg!(test) { 100 } else { 2_000 };
-/// Parts of a stratum of which one is looked at, if it has more rows than that.
-const SUBPARTS: usize = 16;
 /// Places that are read in one request.
 const PLACES_AT_ONCE: usize = 256;
 
@@ -192,106 +186,56 @@ impl Reader<'_> {
         Self::run(&cancel, self.txn.scan(scan(span, limit_rows))).await
     }
 
+    /// The first page of each scan.
+    pub(super) async fn pages(&mut self, scans: Vec<Scan>) -> Result<Vec<Page>> {
+        let cancel = self.cancel.clone();
+        Self::run(&cancel, self.txn.scan_many(scans)).await
+    }
+
     /// A sample of a large table; `None` if nobody can cut it.
     async fn read_everywhere(&mut self, spans: &[Span], wanted: usize, complete: Completion<'_>) -> Result<Option<Sample>> {
-        let strata = self.strata(spans).await?;
+        let (strata, weight) = self.strata(spans).await?;
         if strata.len() < STRATA_MIN {
             return Ok(None);
         }
-        let mut counted = Vec::with_capacity(strata.len());
-        for (span, weight) in strata {
-            let rows = self.count(span.clone()).await?;
-            counted.push((span, weight, rows));
+        let counts = self.count(&strata).await?;
+        let total = weight * counts.iter().sum::<f64>();
+        let shares: Vec<usize> = counts.iter().map(|rows| (wanted as f64 * weight * rows / total.max(1.0)).ceil() as usize).collect();
+        let asked = strata.into_iter().zip(&shares).map(|(stratum, share)| (stratum, share.div_ceil(ROWS_TOGETHER))).collect();
+        let (cut, mut places) = (self.cut(asked).await?, Vec::new());
+        for (pieces, share) in cut.into_iter().zip(shares) {
+            let together = share.div_ceil(pieces.len()).max(1) as u64;
+            places.extend(pieces.into_iter().map(|piece| scan(piece.span, together)));
         }
-        let total: f64 = counted.iter().map(|(_, weight, rows)| weight * rows).sum();
+        self.read_places(places, total, complete).await.map(Some)
+    }
+
+    async fn read_places(&mut self, places: Vec<Scan>, total: f64, complete: Completion<'_>) -> Result<Sample> {
         let mut sample = Sample { total, width: self.entries.width, datums: vec![], clusters: vec![], passed: None };
-        let mut bytes = 0;
-        for (span, weight, rows) in counted {
-            let share = (wanted as f64 * weight * rows / total.max(1.0)).ceil() as usize;
-            let cuts = self.kv.cuts(&span, share.div_ceil(ROWS_TOGETHER));
-            let starts: Vec<Key> = std::iter::once(span.start.clone()).chain(cuts).collect();
-            let together = share.div_ceil(starts.len()).max(1) as u64;
-            let ends = starts[1..].iter().cloned().chain([span.end.clone()]);
-            let places: Vec<Scan> = starts.iter().cloned().zip(ends).map(|(start, end)| scan(Span { start, end }, together)).collect();
-            for some in places.chunks(PLACES_AT_ONCE) {
-                let cancel = self.cancel.clone();
-                let pages = Self::run(&cancel, self.txn.scan_many(some.to_vec())).await?;
-                for page in pages.iter().filter(|page| !page.rows.is_empty()) {
+        let (mut next, mut stride, mut bytes) = (0, 1, 0);
+        while next < places.len() {
+            let some: Vec<Scan> = places[next..].iter().step_by(stride).take(PLACES_AT_ONCE).cloned().collect();
+            next += some.len() * stride;
+            for page in self.pages(some).await? {
+                if !page.rows.is_empty() {
                     sample.clusters.push(sample.len());
-                    for (key, value) in &page.rows {
-                        let row = self.row(key, value, complete).await?;
-                        bytes += keep(&row, &mut sample.datums);
-                    }
                 }
-                self.cancel.go_on().await?;
+                for (key, value) in &page.rows {
+                    let row = self.row(key, value, complete).await?;
+                    bytes += keep(&row, &mut sample.datums);
+                }
             }
+            self.cancel.go_on().await?;
             if bytes > SAMPLE_BYTES {
-                bytes = sample.halve();
+                // The rest is thinned out like the beginning, so that the end of the table does not weigh more.
+                (bytes, stride) = (sample.halve(), stride * 2);
             }
         }
-        Ok(Some(sample))
-    }
-
-    /// Parts of the table that take about as much space each, and how many such parts each of them stands for.
-    async fn strata(&mut self, spans: &[Span]) -> Result<Vec<(Span, f64)>> {
-        let (mut here, mut ranges) = (vec![], 0u32);
-        for span in spans {
-            for range in self.kv.ranges(span.clone()).await.map_err(kv_error)? {
-                ranges += 1;
-                let of = range.descriptor;
-                let part = Span { start: span.start.clone().max(of.span.start.clone()), end: span.end.clone().min(of.span.end.clone()) };
-                if of.replica_on(self.kv.node()).is_some() && !part.is_empty() {
-                    here.push(part);
-                }
-            }
-        }
-        while here.len() > STRATA {
-            here.swap_remove(self.rng.random_range(0..here.len()));
-        }
-        here.sort_by(|a, b| a.start.cmp(&b.start));
-        // A range that is not here has as many rows as those that are.
-        let weight = f64::from(ranges) / here.len().max(1) as f64;
-        let parts = STRATA / here.len().max(1);
-        let mut strata = vec![];
-        for span in here {
-            let mut start = span.start.clone();
-            for cut in self.kv.cuts(&span, parts) {
-                strata.push((Span { start: std::mem::replace(&mut start, cut.clone()), end: cut }, weight));
-            }
-            strata.push((Span { start, end: span.end }, weight));
-        }
-        Ok(strata)
-    }
-
-    /// About how many rows there are in a span: some are counted; if there are more, one of its parts stands for all.
-    async fn count(&mut self, mut span: Span) -> Result<f64> {
-        let mut parts = 1.0;
-        loop {
-            let page = self.page(span.clone(), COUNTED).await?;
-            let Some(mut left) = page.resume else { return Ok(parts * page.rows.len() as f64) };
-            let mut cuts = self.kv.cuts(&span, SUBPARTS);
-            if cuts.is_empty() {
-                // Nothing of it has reached a file yet, or all of its keys begin alike.
-                let mut rows = page.rows.len();
-                loop {
-                    let page = self.page(left, 0).await?;
-                    rows += page.rows.len();
-                    match page.resume {
-                        Some(rest) if (rows as u64) < PASS_ROWS => left = rest,
-                        _ => return Ok(parts * rows as f64),
-                    }
-                }
-            }
-            parts *= (cuts.len() + 1) as f64;
-            cuts.push(span.end.clone());
-            let at = self.rng.random_range(0..cuts.len());
-            let start = if at == 0 { span.start.clone() } else { cuts[at - 1].clone() };
-            span = Span { start, end: cuts[at].clone() };
-        }
+        Ok(sample)
     }
 }
 
-fn scan(span: Span, limit_rows: u64) -> Scan {
+pub(super) fn scan(span: Span, limit_rows: u64) -> Scan {
     Scan { span, direction: Direction::Forward, columns: Columns::All, limit_rows, limit_bytes: 0, program: None, lock: None }
 }
 
