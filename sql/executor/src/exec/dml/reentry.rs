@@ -13,12 +13,14 @@
 
 use std::collections::VecDeque;
 
+use bytes::Bytes;
 use meridian_clock::controls::{self, Control};
 use smallvec::SmallVec;
 
 use super::checks::calls_functions;
 use super::index_calls::indexes_name_routines;
 use super::writer::TableWriter;
+use super::written_rows::key_set::KeySet;
 use crate::catalog::descriptor::{Oid, RelationDescriptor, TableDescriptor};
 use crate::catalog::trigger::TriggerEvent;
 use crate::error::{Result, SqlError, SqlState};
@@ -26,7 +28,7 @@ use crate::exec::batch::RowBatch;
 use crate::exec::context::ExecContext;
 use crate::exec::fk::values_of;
 use crate::exec::trigger::TableInUse;
-use crate::exec::walk;
+use crate::exec::{value, walk};
 use crate::functions::Volatility;
 use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::node::{MergeAction, Node, Plan, ProjectSetExpr, RowChecks};
@@ -59,20 +61,24 @@ pub struct Reentry {
 pub(crate) struct NestedChanges {
     tables: SmallVec<[Oid; 2]>,
     /// Tables and primary keys.
-    rows: imbl::OrdSet<(Oid, Vec<Datum>)>,
+    rows: KeySet,
 }
 
 /// Notes an updated or deleted row for the outer statements that write its table.
-pub(crate) fn note_nested_change(relation: &RelationDescriptor, old: &[Datum], cx: &mut ExecContext<'_>) {
+pub(crate) fn note_nested_change(relation: &RelationDescriptor, old: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
     let outer = cx.deferred.triggers.nested_changes.iter_mut().take(cx.state.reentry.watch.unwrap_or(usize::MAX));
     for changes in outer.filter(|changes| changes.tables.contains(&relation.id)) {
         changes.rows.insert(identity(relation, old));
+        changes.rows.spill_if_due(&cx.spill)?;
     }
+    Ok(())
 }
 
-fn identity(relation: &RelationDescriptor, row: &[Datum]) -> (Oid, Vec<Datum>) {
+fn identity(relation: &RelationDescriptor, row: &[Datum]) -> Bytes {
     let key = |table: &TableDescriptor| values_of(table, &table.primary.keys.iter().map(|key| key.column).collect::<Vec<_>>(), row);
-    (relation.id, relation.table().map(key).unwrap_or_default())
+    let mut encoded = relation.id.to_be_bytes().to_vec();
+    value::encode_spill(&relation.table().map(key).unwrap_or_default(), &mut encoded);
+    encoded.into()
 }
 
 impl Reentry {
@@ -109,7 +115,7 @@ impl Reentry {
         }
         if reentry.is_possible && reentry.changes_rows {
             let watches = &mut cx.deferred.triggers.nested_changes;
-            watches.push(NestedChanges { tables: reentry.tables.clone(), rows: imbl::OrdSet::new() });
+            watches.push(NestedChanges { tables: reentry.tables.clone(), rows: KeySet::default() });
             cx.state.reentry.watch = Some(watches.len() - 1);
         }
         Ok(entered)
@@ -211,7 +217,7 @@ pub(super) async fn must_be_unchanged(writer: &TableWriter, old: &[Datum], chang
     let (key, primary) = (writer.primary_key(old)?, &writer.layouts[0]);
     let Some(own) = cx.own_write(&key).await? else { return Ok(()) };
     let nested = cx.state.reentry.watch.and_then(|watch| cx.deferred.triggers.nested_changes.get(watch));
-    let is_changed = nested.is_some_and(|nested| nested.rows.contains(&identity(&writer.relation, old)));
+    let is_changed = nested.map_or(Ok(false), |nested| nested.rows.contains(&identity(&writer.relation, old)))?;
     let Some(row) = own.filter(|_| !is_changed) else { return Err(already_modified(changed)) };
     // Both are encoded anew, since a stored row lacks the columns that were added later.
     let is_same = !cx.state.written.large.have_changed(&key, &row)?

@@ -8,9 +8,13 @@
 //! | UPDATE, DELETE, `FOR UPDATE` | the row is skipped |
 //! | `ON CONFLICT DO UPDATE`, MERGE | `21000` |
 //!
-//! A statement that reaches each table at one place records nothing here.
+//! A statement that reaches each table at one place records nothing here. Many keys spill ([`key_set`]).
 //!
 //! A cursor or portal with `FOR UPDATE` likewise skips the rows that later statements of its transaction have written ([`written_later`]).
+
+pub(super) mod key_set;
+
+use std::sync::OnceLock;
 
 use bytes::Bytes;
 use meridian_clock::controls::{self, Control};
@@ -18,12 +22,14 @@ use meridian_txn::api::{Columns, Get, Got};
 use rustc_hash::FxHashSet;
 use smallvec::SmallVec;
 
+use self::key_set::KeySet;
 use super::writer::TableWriter;
 use crate::catalog::descriptor::Oid;
-use crate::error::Result;
+use crate::error::{Result, SqlError};
 use crate::exec::context::ExecContext;
 use crate::exec::ingest::StorageRequest;
 use crate::exec::large_values::LargeValues;
+use crate::exec::spill::SpillArea;
 use crate::exec::walk;
 use crate::plan::node::{Node, Plan, ScanLocks};
 use crate::types::Datum;
@@ -32,7 +38,9 @@ use crate::types::Datum;
 #[derive(Clone, Debug, Default)]
 pub struct WrittenRows {
     tables: Vec<Oid>,
-    keys: FxHashSet<Bytes>,
+    keys: KeySet,
+    /// The first error of [`Self::contains`], which cannot return it.
+    read_error: OnceLock<Box<SqlError>>,
     /// The large values of the rows that it is about to write.
     pub(crate) large: LargeValues,
     pub(crate) new_storage: StorageRequest,
@@ -92,12 +100,26 @@ impl WrittenRows {
 
     /// Whether the statement has written the row with this primary key.
     pub fn contains(&self, key: &[u8]) -> bool {
-        !self.keys.is_empty() && self.keys.contains(key)
+        self.keys.contains(key).unwrap_or_else(|error| {
+            // The row is left alone until `check_reads` fails the statement.
+            _ = self.read_error.set(Box::new(error));
+            true
+        })
+    }
+
+    /// Fails if [`Self::contains`] could not read spilled keys. Every statement that writes asks before it ends.
+    pub(crate) fn check_reads(&self) -> Result<()> {
+        self.read_error.get().map_or(Ok(()), |error| Err(SqlError::clone(error)))
+    }
+
+    /// Spills the keys, if they are many.
+    pub(crate) fn spill_if_due(&mut self, area: &SpillArea) -> Result<()> {
+        self.keys.spill_if_due(area)
     }
 
     /// Whether the statement has written this row.
     pub fn contains_row(&self, writer: &TableWriter, row: &[Datum]) -> Result<bool> {
-        Ok(!self.keys.is_empty() && self.keys.contains(&writer.primary_key(row)?))
+        Ok(!self.keys.is_empty() && self.keys.contains(&writer.primary_key(row)?)?)
     }
 
     /// Records a version of a row that the statement writes or replaces.

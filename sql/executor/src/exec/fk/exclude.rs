@@ -52,9 +52,9 @@ use crate::types::{DataType, Datum};
 #[derive(Clone, Debug)]
 pub struct Excluding {
     /// Its table.
-    relation: Arc<RelationDescriptor>,
+    pub(super) relation: Arc<RelationDescriptor>,
     /// Its index.
-    index: u32,
+    pub(super) index: u32,
 }
 
 impl Excluding {

@@ -14,8 +14,10 @@
 //! * A foreign key with a PERIOD asks for parents that cover it ([`temporal`]).
 //! * A foreign key to one partition sees only that partition's rows ([`partition`]).
 //! * Deferred checks go to [`DeferredChecks`] and are made by the session before it commits, or on SET CONSTRAINTS … IMMEDIATE.
+//! * Many checks spill, those of a statement and deferred ones alike ([`check_log`], [`spilled_checks`]).
 
 mod actions;
+mod check_log;
 mod children;
 mod combined_children;
 pub(crate) mod equality;
@@ -30,6 +32,8 @@ mod partition;
 pub(in crate::exec) mod region_key;
 mod region_moves;
 pub mod regional;
+pub(in crate::exec) mod shared_log;
+mod spilled_checks;
 pub(crate) mod temporal;
 mod unchecked_keys;
 mod unique;
@@ -41,6 +45,7 @@ use meridian_clock::thresholds::FOREIGN_KEY_BATCH;
 use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
 
+use check_log::{CheckLog, CheckQueue};
 use exclude::Excluding;
 pub(crate) use in_turn::ChecksInTurn;
 use in_turn::Turns;
@@ -48,6 +53,7 @@ use parent_changes::{ChangeLog, ChangeQueue};
 use parents::Parents;
 pub use parents::check_early;
 pub(crate) use parents::check_many_early;
+use spilled_checks::{Deferral, make_for_statement, make_logged, take_due};
 use unchecked_keys::UncheckedKeys;
 pub(in crate::exec) use unchecked_keys::note_unchecked_key;
 pub use unique::UniqueKey;
@@ -150,6 +156,8 @@ pub struct StatementChecks {
     checks: Vec<Check>,
     turns: Turns,
     parents: Parents,
+    /// The checks and parents that came before those in memory.
+    spilled: CheckLog,
     changes: ChangeLog,
     /// One of `changes` has a new key.
     has_new_keys: bool,
@@ -169,7 +177,7 @@ pub struct StatementChecks {
 impl StatementChecks {
     /// Whether the statement has left no work.
     pub fn is_empty(&self) -> bool {
-        self.changes.is_empty() && self.checks.is_empty() && self.parents.is_empty()
+        self.changes.is_empty() && self.checks.is_empty() && self.parents.is_empty() && self.spilled.is_empty()
     }
 
     /// The checks that have no turn yet follow this trigger event.
@@ -197,7 +205,7 @@ impl StatementChecks {
 /// A savepoint keeps a copy: what is taken back may have made checks that are to be made again.
 #[derive(Clone, Debug, Default)]
 pub struct DeferredChecks {
-    checks: imbl::Vector<Check>,
+    checks: CheckLog,
     /// SET CONSTRAINTS ALL.
     all: Option<bool>,
     /// SET CONSTRAINTS name, by constraint OID.
@@ -238,7 +246,7 @@ impl DeferredChecks {
     }
     /// Forgets the checks, and keeps what SET CONSTRAINTS has said.
     pub fn forget_checks(&mut self) {
-        self.checks.clear();
+        self.checks = CheckLog::default();
         self.triggers.forget_deferred();
     }
     /// Forgets everything: the transaction is over.
@@ -266,12 +274,13 @@ pub async fn run_deferred(only_immediate: bool, cx: &mut ExecContext<'_>) -> Res
 }
 
 async fn run_deferred_checks(only_immediate: bool, cx: &mut ExecContext<'_>) -> Result<()> {
-    let checks = std::mem::take(&mut cx.deferred.checks);
-    let (now, later): (Vec<Check>, Vec<Check>) = checks.into_iter().partition(|check| !only_immediate || !cx.deferred.is_deferred(check));
-    cx.deferred.checks = later.into();
+    let mut now = std::mem::take(&mut cx.deferred.checks);
+    if only_immediate {
+        now = take_due(&mut now.into_queue(), usize::MAX, Deferral::Allowed, cx).await?;
+    }
     cx.txn.begin_statement();
     // A child that vanished in the meantime needs no parent: what is checked is the state now.
-    let checks: futures::future::BoxFuture<'_, Result<()>> = Box::pin(make_checks(now, Parents::default(), true, cx));
+    let checks: futures::future::BoxFuture<'_, Result<()>> = Box::pin(make_logged(now, true, cx));
     checks.await?;
     finish_moves(cx).await
 }
@@ -287,42 +296,44 @@ async fn finish_moves(cx: &mut ExecContext<'_>) -> Result<()> {
 
 /// The deferred checks of a transaction, which deferred triggers take turns with.
 pub(crate) struct DueChecks {
-    rest: imbl::Vector<Check>,
+    rest: CheckQueue,
+    total: usize,
     made: usize,
-    is_commit: bool,
+    deferral: Deferral,
 }
 
 impl DueChecks {
     pub fn take(is_commit: bool, cx: &mut ExecContext<'_>) -> Self {
-        DueChecks { rest: std::mem::take(&mut cx.deferred.checks), made: 0, is_commit }
+        let (all, deferral) = (std::mem::take(&mut cx.deferred.checks), if is_commit { Deferral::Over } else { Deferral::Allowed });
+        DueChecks { total: all.len(), rest: all.into_queue(), made: 0, deferral }
     }
 
     /// Makes those of the first `count` checks that are not made yet. Before the commit, those that are still deferred go back to the transaction.
     pub async fn make_first(&mut self, count: usize, cx: &mut ExecContext<'_>) -> Result<()> {
-        let due = count.saturating_sub(self.made).min(self.rest.len());
+        let due = count.min(self.total).saturating_sub(self.made);
         if due == 0 {
             return Ok(());
         }
         self.made += due;
-        let (checks, later): (Vec<Check>, Vec<Check>) =
-            self.rest.slice(..due).into_iter().partition(|check| self.is_commit || !cx.deferred.is_deferred(check));
-        cx.deferred.checks.extend(later);
+        let checks = take_due(&mut self.rest, due, self.deferral, cx).await?;
         cx.txn.begin_statement();
-        make_checks(checks, Parents::default(), true, cx).await?;
+        make_logged(checks, true, cx).await?;
         finish_moves(cx).await
     }
 }
 
 /// The notes of another row begin. The events of the last one are all queued.
-fn begin_row(cx: &mut ExecContext<'_>) {
+fn begin_row(cx: &mut ExecContext<'_>) -> Result<()> {
     cx.state.checks.is_last_row_changed = false;
     cx.state.checks.assign_turns(cx.state.triggers.queued_events());
+    cx.state.written.spill_if_due(&cx.spill)?;
+    spilled_checks::spill_if_due(cx)
 }
 
 /// Notes a new row.
 pub fn note_insert(relation: &Arc<RelationDescriptor>, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
     let table = table_of(relation)?;
-    begin_row(cx);
+    begin_row(cx)?;
     if relation.by_row().is_some() && cx.deferred.separation.deleted_from.contains(&relation.id) {
         cx.deferred.separation.is_possible = true;
     }
@@ -403,7 +414,8 @@ fn note_child(
     cx.deferred.separation.is_possible |= gives_region;
     if is_off {
         // RF1 holds even then.
-        cx.deferred.checks.push_back(Check::ParentExists { key: ForeignKey { child: relation.clone(), index }, values: values.into_vec() });
+        let key = ForeignKey { child: relation.clone(), index };
+        cx.deferred.checks.extend([Check::ParentExists { key, values: values.into_vec() }]);
     } else {
         cx.state.checks.parents.add(relation, index, &values);
     }
@@ -413,8 +425,8 @@ fn note_child(
 /// Notes a changed row.
 pub fn note_update(relation: &Arc<RelationDescriptor>, old: &[Datum], new: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
     let table = table_of(relation)?;
-    begin_row(cx);
-    note_nested_change(relation, old, cx);
+    begin_row(cx)?;
+    note_nested_change(relation, old, cx)?;
     let changes_region = relation.by_row().is_some() && old.first() != new.first();
     let (mut before, mut after) = (RowPartitions::default(), RowPartitions::default());
     for (index, key) in table.foreign_keys.iter().enumerate() {
@@ -472,8 +484,8 @@ pub fn note_delete(relation: &Arc<RelationDescriptor>, old: &[Datum], cx: &mut E
     if let Some(log) = cx.functions.key_changes() {
         log.note(relation, old, None);
     }
-    begin_row(cx);
-    note_nested_change(relation, old, cx);
+    begin_row(cx)?;
+    note_nested_change(relation, old, cx)?;
     regional::update_claim(relation, Some(old), None, cx)?;
     if !table.referenced_by.is_empty() {
         cx.deferred.separation.deleted_from.extend(relation.by_row().map(|_| relation.id));
@@ -569,12 +581,16 @@ impl Round {
             let affected = cx.state.affected;
             actions::run(due, cx).await?;
             cx.state.affected = affected;
+            spilled_checks::spill_if_due(cx)?;
         }
     }
 }
 
 /// Makes the checks that are noted so far, or hands them to the transaction.
 async fn run_checks(cx: &mut ExecContext<'_>) -> Result<()> {
+    if !cx.state.checks.spilled.is_empty() {
+        return Box::pin(run_spilled_checks(cx)).await;
+    }
     cx.state.checks.turns = Turns::default();
     let (checks, mut parents) = (std::mem::take(&mut cx.state.checks.checks), std::mem::take(&mut cx.state.checks.parents));
     if checks.is_empty() && parents.is_empty() {
@@ -585,12 +601,21 @@ async fn run_checks(cx: &mut ExecContext<'_>) -> Result<()> {
     cx.deferred.checks.extend(put_off.into_iter().map(|(key, values)| Check::ParentExists { key, values }));
     let (deferred, now): (Vec<Check>, Vec<Check>) = checks.into_iter().partition(|check| cx.deferred.is_deferred(check));
     cx.deferred.checks.extend(deferred);
+    cx.deferred.checks.spill_if_due(&cx.spill)?;
     // Actions and nested statements may have changed or deleted the rows that the checks are about.
     let may_be_gone = cx.state.routine_calls > 0 || cx.state.checks.has_changed_children;
     if may_be_gone || now.iter().any(|c| matches!(c, Check::NoChildren { .. })) {
         cx.txn.begin_statement();
     }
     make_checks(now, parents, may_be_gone, cx).await
+}
+
+async fn run_spilled_checks(cx: &mut ExecContext<'_>) -> Result<()> {
+    cx.state.written.clear();
+    let mut all = cx.state.checks.take_log().into_queue();
+    let now = take_due(&mut all, usize::MAX, Deferral::Allowed, cx).await?;
+    drop(all);
+    make_for_statement(now, cx).await
 }
 
 /// Makes checks. `deferred`: child rows may have gone since the check was noted, so a missing parent is an error only if a child still refers to it.

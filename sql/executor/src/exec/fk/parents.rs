@@ -10,6 +10,7 @@ use meridian_clock::thresholds::PARENT_KEYS_IN_MEMORY;
 use meridian_txn::api::{LockStrength, LockWait, Locking};
 use rustc_hash::FxHashSet;
 
+use super::check_log::BYTES_IN_MEMORY;
 use super::in_turn::Turns;
 use super::parent_locks::{ParentLocks, try_lock};
 use super::parent_regions::{Candidates, locate, release_absent};
@@ -41,6 +42,12 @@ impl Parents {
     /// Whether there are none.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    /// Whether one foreign key has so many keys, or such wide ones, that they should spill.
+    pub(super) fn is_large(&self, count: usize) -> bool {
+        let bytes = |keys: &KeyMap| keys.len().checked_sub(1).map_or(0, |last| value::row_size(keys.key(last)).saturating_mul(keys.len()));
+        self.0.iter().any(|of| of.keys.len() >= count || bytes(&of.keys) >= BYTES_IN_MEMORY)
     }
 
     /// Adds the key of a row, none of whose values is NULL.

@@ -103,6 +103,7 @@ pub(super) fn push(firing: &Firing<'_>, cx: &mut ExecContext<'_>) -> Result<()> 
 
 /// Ends a statement that has written rows: foreign key actions, constraint checks and AFTER triggers.
 pub async fn finish_statement(cx: &mut ExecContext<'_>) -> Result<()> {
+    cx.state.written.check_reads()?;
     if cx.state.triggers.queue.is_none() && !cx.state.checks.has_actions() {
         return fk::finish_statement(cx).await;
     }
@@ -147,7 +148,7 @@ impl Dispatch {
     /// the parents of later rows.
     async fn run_level(&mut self, log: &BatchLog, cx: &mut ExecContext<'_>) -> Result<()> {
         self.checks_before_level = Some(cx.deferred.key_checks());
-        let (mut round, mut checks) = (fk::Round::take(cx)?, fk::ChecksInTurn::take(cx));
+        let (mut round, mut checks) = (fk::Round::take(cx)?, fk::ChecksInTurn::take(cx).await?);
         for index in 0..log.len() {
             let Some(batch) = log.get(index)? else { break };
             for at in 0..batch.len {
