@@ -124,6 +124,14 @@ thresholds! {
     REMOTE_FRAGMENTS: usize = 1, 0;
     /// Spans of the partitioned scan in one fragment.
     FRAGMENT_SPANS: usize = 4096, 2;
+    /// Estimated rows of that scan for each further core of a node that gets a fragment.
+    CORE_FRAGMENT_ROWS: f64 = 250_000.0, 1.0;
+    /// The cores that fragments assume on a node, if it has fewer.
+    FRAGMENT_CORES_MIN: usize = 1, 2;
+    /// Cores of a single node that must share the work for an exchange to be worth its cost.
+    EXCHANGE_FRAGMENTS_MIN: usize = 8, 1;
+    /// Approximate bytes of one message of an exchange.
+    EXCHANGE_CHUNK_BYTES: usize = 1 << 20, 256;
     /// Values of a leading key column that a skip scan visits before it reads the rest in full.
     SKIP_SCAN_VALUES: usize = 256, 3;
     /// Entries of the first page of a list in an inverted index.
@@ -211,6 +219,14 @@ thresholds! {
     INGEST_FILE_BYTES_MIN: u64 = 256 << 10, 4 << 10;
     /// Ingested bytes after which a load on several nodes begins another range.
     INGEST_RANGE_BYTES: usize = 128 << 20, 1 << 20;
+    /// Rows that an UPDATE or DELETE locks one by one before it writes whole pages.
+    PAGE_WRITE_ROWS: u64 = 16_384, 2;
+    /// Rows of such a page.
+    WRITTEN_PAGE_ROWS: u64 = 8192, 5;
+    /// Checks of keys and exclusion constraints that a statement or a transaction keeps in memory. Further ones spill.
+    CHECKS_IN_MEMORY: usize = 1 << 16, 4;
+    /// Keys of changed rows that a statement keeps in memory.
+    WRITTEN_KEYS_IN_MEMORY: usize = 1 << 16, 4;
     /// Keys up to which a writer searches its known entries one by one, instead of hashing them.
     LINEAR_KNOWN_KEYS: usize = 16, 1;
     /// Rows of trigger events that are collected before they count against `work_mem`.

@@ -66,6 +66,8 @@ pub enum Mechanism {
     PageUnchanged,
     /// W7: the gateway fences a page that is not confirmed, and then looks whether it was written. Off: it takes the page for refused.
     PageFence,
+    /// E5: the reader of an exchange fails unless it gets the last chunk of every output. Off: it takes a lost output for an empty one.
+    ExchangeEnd,
 }
 
 impl Mechanism {
@@ -99,6 +101,7 @@ impl Mechanism {
         Mechanism::StorageOwner,
         Mechanism::PageUnchanged,
         Mechanism::PageFence,
+        Mechanism::ExchangeEnd,
     ];
 
     /// All of them.

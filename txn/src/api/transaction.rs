@@ -321,12 +321,12 @@ pub trait KvTxn: Send {
     async fn settle_laid(&mut self) -> Result<(), KvError> {
         Ok(())
     }
-    /// Whether the rows of `span` can be changed with [`KvTxn::write_page`]: the transaction is large, and has not written there.
+    /// Whether the rows of `span` can be changed with [`KvTxn::write_page`]: the transaction has not written there.
     fn can_write_pages(&self, span: &Span) -> bool {
         let _ = span;
         false
     }
-    /// The first page of a forward scan of such a span, without locks. The read counts only if the page is written.
+    /// The first page of a forward scan of such a span, without locks. The read counts only if the page is written. The transaction becomes a large one.
     async fn read_page(&mut self, scan: Scan) -> Result<Page, KvError> {
         let _ = scan;
         Err(KvError::Internal("this transaction writes no pages".into()))

@@ -38,9 +38,9 @@ fn no_page() -> KvError {
 impl Txn {
     /// See `KvTxn::can_write_pages`.
     pub(super) fn may_write_pages(&self, span: &Span) -> bool {
-        let has_special_reads = self.insists || self.guesses || self.present.is_some() || self.new_storage.is_ingested(&span.start);
-        let is_large = self.state == State::Open && self.spilled().is_some() && self.gateway.router.all_know(Version::LARGE_CLUSTERS);
-        is_large && !has_special_reads && self.is_plain(span) && !self.has_written_in(span)
+        let has_special_reads = self.insists || self.guessed > 0 || self.present.is_some() || self.new_storage.is_ingested(&span.start);
+        let is_supported = self.state == State::Open && self.can_spill() && self.gateway.router.all_know(Version::LARGE_CLUSTERS);
+        is_supported && !has_special_reads && self.is_plain(span) && !self.has_written_in(span)
     }
 
     fn pages(&mut self) -> Result<&mut Pages, KvError> {
@@ -48,6 +48,7 @@ impl Txn {
     }
 
     pub(super) async fn read_unlocked_page(&mut self, scan: Scan) -> Result<Page, KvError> {
+        self.spilling(&scan.span.start);
         let request = range_scan(&scan, &scan.span, None, false, 0, scan.limit_bytes);
         let (part, reply) =
             self.scan_range(self.header(), RangeScan { recorded: self.records_reads(), takes_over: false, ..request }).await?;
