@@ -3,6 +3,7 @@
 mod backup;
 mod basics;
 mod bulk;
+mod column_scans;
 mod constraint_reads;
 mod counters;
 mod disk_reads;
