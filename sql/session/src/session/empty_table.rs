@@ -19,10 +19,12 @@ use crate::error::Result;
 
 impl Session {
     /// Whether the next statement may ask for new storage. A calling statement, a bound portal or a deferred check would go on using the old one.
+    /// In a block the lock would last for as long as the client likes, and could block that client's other connections.
     pub(super) fn may_replace_storage(&self) -> bool {
         let is_top_level =
             self.env.routines.depth == 0 && self.altered.is_none() && self.portals.values().all(|portal| portal.snapshot.is_none());
-        is_top_level && self.txn.as_ref().is_some_and(|txn| txn.leased && txn.deferred.is_empty() && txn.view.rebuilt.is_empty())
+        is_top_level
+            && self.txn.as_ref().is_some_and(|txn| !txn.explicit && txn.leased && txn.deferred.is_empty() && txn.view.rebuilt.is_empty())
     }
 
     /// Does nothing if another transaction uses the table, or has written it. The running statement must see no row there.

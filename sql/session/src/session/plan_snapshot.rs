@@ -29,7 +29,8 @@ pub(super) struct StatementSnapshot {
     catalog: Arc<CatalogSnapshot>,
 }
 
-/// Whether `snapshot` has the storage and the readable indexes that a plan knows of a table. A table that it lacks has no rows in it.
+/// Whether `snapshot` has the storage and the readable indexes that a plan knows of a table. A table that it lacks is a temporary one, or
+/// the transaction's own: no plan names another transaction's table before the snapshot has passed its commit.
 fn has_storage_of(snapshot: &CatalogSnapshot, planned: &RelationDescriptor) -> bool {
     let (Some(wanted), Some(there)) = (planned.table(), snapshot.relations.get(&planned.id).and_then(|relation| relation.table())) else {
         return true;
