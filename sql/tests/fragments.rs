@@ -5,7 +5,7 @@ use std::time::Duration;
 use meridian_txn::api::NodeId;
 use meridian_txn::solo::NetworkFaults;
 
-use crate::client::{Client, Gateways, simulated};
+use crate::client::{Client, Gateways, simulated, simulated_with_low};
 
 /// A gateway without replicas.
 const GATEWAY: usize = 3;
@@ -173,5 +173,118 @@ fn trailing_blanks_of_a_domain_do_not_count() {
         client.all("create domain padded as bpchar; create table t (id int primary key, c padded)").await;
         client.all("insert into t values (1, 'a '), (2, 'a')").await;
         assert_eq!(client.run("select id from t order by c, id limit 1").await.unwrap(), [["1"]]);
+    });
+}
+
+/// Neither side is small, and no key leads both tables.
+const EXCHANGED: [&str; 6] = [
+    "select count(*), sum(a.amount * b.n) from lines a join lines b on a.at = b.at + interval '10 min'",
+    "select b.n, count(*) from lines a left join lines b on a.id + a.n = b.id * 3 + b.n and b.amount > 9 group by 1 order by 1",
+    "select count(*) from lines a where not exists (select from lines b where b.amount * 3.0 + b.id = a.id * 2 + a.n)",
+    "select at::date, amount, count(*), avg(id) from lines group by 1, 2 order by 3 desc, 1, 2 limit 7",
+    "select count(*), max(total) from (select id, sum(amount) total from lines group by 1 having max(amount) > 50) s",
+    "select kind, a.amount, count(*) from lines a join lines b on a.at = b.at join orders on orders.id = b.id + 1 group by 1, 2 order by 3, 1, 2 limit 9",
+];
+
+/// Whether an operator below the first distributed one has received rows on three nodes.
+async fn has_exchange(client: &mut Client, query: &str) -> bool {
+    let plan = client.run(&format!("explain analyze {query}")).await.unwrap().concat();
+    plan.iter().filter(|line| line.contains("Fragments:")).skip(1).any(|line| line.matches("node").count() == 3)
+}
+
+#[test]
+fn large_joins_and_groups_are_repartitioned() {
+    simulated_with_low("EXCHANGE_CHUNK_BYTES,CORE_FRAGMENT_ROWS", async {
+        let (_gateways, mut client) = start("", "").await;
+        for query in EXCHANGED {
+            assert_same_answer(&mut client, query).await;
+            assert!(has_exchange(&mut client, query).await, "{query}");
+        }
+        let nodes = fragments(&mut client, EXCHANGED[0]).await;
+        assert!(nodes.len() == 3 && nodes.iter().all(|(_, rows)| *rows <= LINES), "each node reads at most half: {nodes:?}");
+    });
+}
+
+#[test]
+fn the_gateway_runs_a_plan_whose_exchange_has_own_writes_or_loses_a_node() {
+    simulated_with_low("EXCHANGE_CHUNK_BYTES", async {
+        let (gateways, mut client) = start("", "").await;
+        let expected = client.run(EXCHANGED[0]).await.unwrap();
+        client.all("begin; update lines set amount = 5000 where id = 20").await;
+        assert_same_answer(&mut client, EXCHANGED[0]).await;
+        client.all("rollback").await;
+        let kill = async {
+            tokio::time::sleep(Duration::from_millis(60)).await;
+            gateways.cluster.kill(NodeId(2), Duration::from_millis(500));
+        };
+        assert_eq!(tokio::join!(client.run(EXCHANGED[0]), kill).0.unwrap(), expected);
+    });
+}
+
+#[test]
+fn the_cores_of_one_node_share_a_join() {
+    simulated_with_low("CORE_FRAGMENT_ROWS", async {
+        let (gateways, _) = start("using hash with (bucket_count = 4)", "").await;
+        for range in gateways.cluster.ranges() {
+            gateways.cluster.move_lease(range, NodeId(1)).await;
+        }
+        let mut client = gateways.client(0).await;
+        client.all("set distsql = on").await;
+        for query in [REPORT, EXCHANGED[0]] {
+            assert_same_answer(&mut client, query).await;
+            assert!(matches!(fragments(&mut client, query).await[..], [(1, _)]), "{query}");
+        }
+    });
+}
+
+const LOW_FOR_INDEXES: &str = "AUTO_FRAGMENT_ROWS,EXCHANGE_CHUNK_BYTES,INGEST_LOAD_BYTES";
+
+fn fragment_rows(gateways: &Gateways) -> Vec<u64> {
+    (0..4).map(|node| gateways.database(node).fragment_rows()).collect()
+}
+
+async fn assert_indexes_are_whole(client: &mut Client) {
+    assert_eq!(client.run("select kind, object, detail from meridian_check('lines')").await.unwrap(), Vec::<Vec<String>>::new());
+}
+
+#[test]
+fn no_node_reads_more_than_half_of_an_index_build() {
+    simulated_with_low(LOW_FOR_INDEXES, async {
+        let (gateways, mut client) = start("", "").await;
+        for (build, rows) in [
+            ("create index on lines (amount)", LINES),
+            ("begin; create unique index on lines (at desc) include (amount); commit", LINES),
+            ("create index on lines (lower(amount::text) collate \"und-x-icu\", n) where n > 0", LINES / 3 * 2),
+            ("create index on lines (at) using hash with (bucket_count = 4)", LINES),
+        ] {
+            let before = fragment_rows(&gateways);
+            client.all(build).await;
+            let read: Vec<u64> = fragment_rows(&gateways).into_iter().zip(before).map(|(after, before)| after - before).collect();
+            assert!(read.iter().sum::<u64>() == rows && read.iter().all(|own| *own <= rows / 2), "{build}: {read:?}");
+        }
+        assert_indexes_are_whole(&mut client).await;
+        assert_eq!(client.run("create unique index on lines (amount)").await.unwrap_err().code.as_str(), "23505");
+    });
+}
+
+#[test]
+fn an_index_build_outlasts_a_node_that_is_lost_during_the_merge() {
+    simulated_with_low(LOW_FOR_INDEXES, async {
+        let (gateways, mut client) = start("", "").await;
+        let before = fragment_rows(&gateways)[1];
+        let kill = async {
+            let began = tokio::time::Instant::now();
+            while fragment_rows(&gateways)[1] == before {
+                assert!(began.elapsed() < Duration::from_secs(10), "node 2 has run no fragment");
+                tokio::time::sleep(Duration::from_millis(1)).await;
+            }
+            // By then the gateway is merging.
+            tokio::time::sleep(Duration::from_millis(50)).await;
+            gateways.cluster.set_cut(Some((NodeId(2), NodeId(4))));
+            gateways.cluster.kill(NodeId(2), Duration::from_millis(500));
+        };
+        tokio::join!(client.all("begin; create unique index on lines (at); commit"), kill);
+        gateways.cluster.set_cut(None);
+        assert_indexes_are_whole(&mut client).await;
     });
 }

@@ -14,6 +14,7 @@ mod grown_tables;
 mod indexes;
 mod jobs;
 mod large_values;
+mod page_writes;
 mod parent_locks;
 mod plan_fuzz;
 mod plans;

@@ -148,6 +148,8 @@ fn transactions(node: &Node) -> Vec<Metric> {
     ));
     let help = "Calls of routines that were sent to the node that leads their rows.";
     metrics.push(Metric::counter("sql_forwarded_calls_total", help, node.database.forwarded_calls()));
+    let help = "Rows that fragments of queries and index builds have scanned on this node.";
+    metrics.push(Metric::counter("sql_fragment_rows_total", help, node.database.fragment_rows()));
     let (trips, far) = node.kv.trips();
     let help = "Trips to other nodes that transactions waited for, one after the other.";
     metrics.push(Metric::counter("txn_trips_total", help, trips));

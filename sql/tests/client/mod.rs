@@ -25,9 +25,14 @@ pub const STACK_BYTES: usize = 32 << 20;
 
 /// Runs a test in simulated time.
 pub fn simulated(test: impl Future<Output = ()> + Send + 'static) {
+    simulated_with_low("", test);
+}
+
+/// The same with the low values of these thresholds, which are separated by commas.
+pub fn simulated_with_low(thresholds: &'static str, test: impl Future<Output = ()> + Send + 'static) {
     let run = || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build();
-        runtime.expect("a runtime").block_on(test);
+        meridian_clock::thresholds::with_lowered(thresholds, || runtime.expect("a runtime").block_on(test));
     };
     let thread = std::thread::Builder::new().stack_size(STACK_BYTES).spawn(run).expect("a thread");
     if let Err(panic) = thread.join() {

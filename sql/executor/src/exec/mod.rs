@@ -53,6 +53,7 @@ pub mod scan;
 pub mod sequence;
 pub mod setting_order;
 mod settle;
+mod shared_log;
 mod sizes;
 pub mod snapshot;
 pub mod spill;
@@ -107,6 +108,11 @@ pub trait Operator: Send {
     fn begin_again(&mut self, _plan: &Plan) -> bool {
         false
     }
+    /// The scan whose rows this operator locks or changes, if it holds none of them.
+    #[doc(hidden)]
+    fn source_scan(&mut self) -> Option<&mut scan::ScanOperator> {
+        None
+    }
 }
 
 /// An operator that yields rows or columns, whichever it has at the moment. What one who wants rows has not taken of a batch in columns is kept for him.
@@ -125,6 +131,11 @@ pub trait Columnar: Send {
     /// [`Operator::begin_again`]
     fn begin_again(&mut self, _plan: &Plan) -> bool {
         false
+    }
+    /// [`Operator::source_scan`]
+    #[doc(hidden)]
+    fn source_scan(&mut self) -> Option<&mut scan::ScanOperator> {
+        None
     }
 }
 
@@ -156,6 +167,10 @@ impl<T: Columnar> Operator for T {
 
     fn begin_again(&mut self, plan: &Plan) -> bool {
         Columnar::begin_again(self, plan)
+    }
+
+    fn source_scan(&mut self) -> Option<&mut scan::ScanOperator> {
+        Columnar::source_scan(self)
     }
 }
 
@@ -390,7 +405,7 @@ fn open_operator(plan: &Plan, analyze: bool, single_rows: bool) -> Box<dyn Opera
         Node::Delete(delete) => Box::new(dml::delete::DeleteOperator::new(open(&delete.source), delete)),
         Node::Merge(merge) => Box::new(dml::merge::MergeOperator::new(open(&merge.source))),
     };
-    let operator = setting_order::wrap(plan, fragment::wrap(plan, operator));
+    let operator = setting_order::wrap(plan, fragment::wrap(plan, dml::page_writes::wrap(plan, operator)));
     let operator = if single_rows && !passes_single_rows { Box::new(row_by_row::RowByRow::new(operator)) } else { operator };
     let operator = if plan.guarantees.is_some() { Box::new(guarantees::Checked::new(operator)) } else { operator };
     if analyze { Box::new(basic::Instrumented::new(operator)) } else { operator }

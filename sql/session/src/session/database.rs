@@ -194,6 +194,7 @@ pub struct Database {
     pub(super) started: i64,
     pub(super) pauses: super::forward::Pauses,
     pub(super) forwarded_calls: AtomicU64,
+    pub(super) fragment_rows: Arc<AtomicU64>,
     pub(super) proxy_calls: super::forward::RunningCalls,
     /// How subscriptions reach their publishers.
     pub(super) connector: OnceLock<Arc<dyn super::logical_replication::Connector>>,
@@ -239,6 +240,7 @@ impl Database {
             jobs,
             pauses: Default::default(),
             forwarded_calls: AtomicU64::new(0),
+            fragment_rows: Arc::default(),
             proxy_calls: Default::default(),
             connector: OnceLock::new(),
             replication_gauges: Default::default(),
@@ -323,6 +325,11 @@ impl Database {
     /// How many calls this gateway has sent to the node that leads their rows.
     pub fn forwarded_calls(&self) -> u64 {
         self.forwarded_calls.load(Ordering::Relaxed)
+    }
+
+    /// How many rows the fragments of queries and index builds have scanned on this node.
+    pub fn fragment_rows(&self) -> u64 {
+        self.fragment_rows.load(Ordering::Relaxed)
     }
 
     /// Plans in the cache now.

@@ -7,7 +7,8 @@ use meridian_storage::{Key, Span};
 use meridian_txn::api::{Expect, LockStrength};
 
 use super::Filling;
-use super::sorted::{EntrySorter, SortedEntries};
+use super::entries::IndexEntries;
+use super::sorted::EntrySorter;
 use crate::catalog::descriptor::RelationDescriptor;
 use crate::catalog::keys::index_prefix;
 use crate::error::Result;
@@ -28,10 +29,15 @@ pub async fn fill_inside(
     cx: &mut ExecContext<'_>,
 ) -> Result<()> {
     let filling = Filling::new(table, index)?;
-    let mut sorter = EntrySorter::new(filling.layout().common_prefix().len(), cx);
-    filling.entries(checks, lock.then_some(LockStrength::Share), (&mut sorter, &mut |_, _| true), cx).await?;
-    let (entries, prefix) = (sorter.finish()?, Key::from(index_prefix(filling.table.storage_id, index)));
-    if cx.txn.can_ingest(&prefix) { ingest(&filling, entries, &prefix, cx).await } else { write(&filling, entries, keep, cx).await }
+    let rows = (lock.then_some(LockStrength::Share), Key::new());
+    let mut entries = IndexEntries::read(&filling, checks, rows, &mut |_| {}, cx).await?;
+    let prefix = Key::from(index_prefix(filling.table.storage_id, index));
+    let outcome = match cx.txn.can_ingest(&prefix) {
+        true => ingest(&mut entries, &prefix, cx).await,
+        false => write(&filling, &mut entries, keep, cx).await,
+    };
+    entries.release().await;
+    outcome
 }
 
 /// [`fill_inside`] without row locks. `false`: it has written nothing, because the index is large enough to be ingested.
@@ -41,17 +47,16 @@ pub async fn fill_if_small(table: &Arc<RelationDescriptor>, index: u32, checks: 
     let mut sorter = EntrySorter::new(filling.layout().common_prefix().len(), cx);
     let is_small = filling.entries(checks, None, (&mut sorter, &mut |_, bytes| bytes < INGEST_LOAD_BYTES.get()), cx).await?;
     if is_small {
-        write(&filling, sorter.finish()?, true, cx).await?;
+        write(&filling, &mut IndexEntries::of_sorter(&filling, checks, sorter)?, true, cx).await?;
     }
     Ok(is_small)
 }
 
-async fn ingest(filling: &Filling<'_>, mut entries: SortedEntries, prefix: &Key, cx: &mut ExecContext<'_>) -> Result<()> {
+async fn ingest(entries: &mut IndexEntries<'_>, prefix: &Key, cx: &mut ExecContext<'_>) -> Result<()> {
     cx.cancel.run(cx.txn.begin_ingest(prefix)).await?.map_err(kv_error)?;
-    let mut last = Key::new();
     loop {
         cx.cancel.go_on().await?;
-        let batch = filling.portion(&mut entries, &mut last, INGEST_FILE_BYTES.get(), cx)?;
+        let batch = entries.portion(INGEST_FILE_BYTES.get(), cx).await?;
         if batch.is_empty() {
             return cx.cancel.run(cx.txn.finish_ingest(prefix)).await?.map_err(kv_error);
         }
@@ -59,10 +64,10 @@ async fn ingest(filling: &Filling<'_>, mut entries: SortedEntries, prefix: &Key,
     }
 }
 
-async fn write(filling: &Filling<'_>, mut entries: SortedEntries, keep: bool, cx: &mut ExecContext<'_>) -> Result<()> {
-    let (span, mut last) = (Span::prefix(filling.layout().common_prefix().to_vec()), Key::new());
-    let mut portion = filling.portion(&mut entries, &mut last, INTENT_BATCH_BYTES, cx)?;
-    let mut next = filling.portion(&mut entries, &mut last, INTENT_BATCH_BYTES, cx)?;
+async fn write(filling: &Filling<'_>, entries: &mut IndexEntries<'_>, keep: bool, cx: &mut ExecContext<'_>) -> Result<()> {
+    let span = Span::prefix(filling.layout().common_prefix().to_vec());
+    let mut portion = entries.portion(INTENT_BATCH_BYTES, cx).await?;
+    let mut next = entries.portion(INTENT_BATCH_BYTES, cx).await?;
     // Few entries are written with the rest of the transaction.
     let lays = !next.is_empty() && cx.txn.can_lay(&span);
     while !portion.is_empty() {
@@ -75,7 +80,7 @@ async fn write(filling: &Filling<'_>, mut entries: SortedEntries, keep: bool, cx
                 cx.put(key, value, Expect::AsRead)?;
             }
         }
-        portion = std::mem::replace(&mut next, filling.portion(&mut entries, &mut last, INTENT_BATCH_BYTES, cx)?);
+        portion = std::mem::replace(&mut next, entries.portion(INTENT_BATCH_BYTES, cx).await?);
     }
     if lays {
         cx.cancel.run(cx.txn.settle_laid()).await?.map_err(kv_error)?;

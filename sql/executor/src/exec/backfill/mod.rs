@@ -12,6 +12,7 @@
 //! commits: they are locked, or validated.
 
 mod centroids;
+mod entries;
 mod inside;
 mod online;
 pub mod sorted;
@@ -29,19 +30,19 @@ use rustc_hash::FxHashSet;
 pub use self::centroids::train_codebook;
 pub use self::inside::{fill_if_small, fill_inside};
 pub use self::online::{FillState, fill, resume_fill};
-use self::sorted::{EntrySorter, SortedEntries};
+use self::sorted::EntrySorter;
 use super::context::{ExecContext, table_of};
 use super::dml::describe::key_text;
 use super::dml::index_calls::computes_with_calls;
 use super::dml::writer::{Entry, TableWriter, UniqueKeys};
 use super::eval::eval_bool;
-use super::ingest::stored_bytes;
 use super::scan::ScanOperator;
 use super::scan::layout::{EntryReader, IndexLayout, index_of};
 use super::{Operator, cancel, fk};
 use crate::catalog::descriptor::{IndexDescriptor, RelationDescriptor, TableDescriptor};
 use crate::catalog::partition::{holder, index_name};
 use crate::error::{Result, SqlError, SqlState};
+use crate::plan::expr::Expr;
 use crate::plan::node::{Derived, Extent, Node, OutputColumn, Plan, RowChecks, RowLock, Scan, within_partitions};
 use crate::types::Datum;
 
@@ -85,6 +86,10 @@ impl<'t> Filling<'t> {
         &self.writer.layouts[self.at]
     }
 
+    fn predicate<'c>(&self, checks: &'c RowChecks) -> Option<&'c Expr> {
+        checks.predicates.iter().find(|(id, _)| *id == self.index.id).map(|(_, predicate)| predicate)
+    }
+
     /// The row with its expressions computed; `None` if the index leaves it out. `calls`: the table's expressions call functions of users.
     async fn indexed_row<'r>(
         &self,
@@ -96,7 +101,7 @@ impl<'t> Filling<'t> {
         if calls {
             return self.writer.indexed_row(self.at, row, checks, Some(self.writer.relation.owner), cx).await;
         }
-        if let Some((_, predicate)) = checks.predicates.iter().find(|(id, _)| *id == self.index.id)
+        if let Some(predicate) = self.predicate(checks)
             && !eval_bool(predicate, row, &mut cx.eval())?
         {
             return Ok(None);
@@ -114,7 +119,7 @@ impl<'t> Filling<'t> {
         cx: &mut ExecContext<'_>,
     ) -> Result<bool> {
         let layout = self.layout();
-        let predicate = checks.predicates.iter().find(|(id, _)| *id == layout.id).map(|(_, predicate)| predicate);
+        let predicate = self.predicate(checks);
         let computed = self.table.columns.iter().any(|c| c.index_expression && layout.holds(c.id));
         // Expressions may be of any columns.
         let (all, calls) = (computed || predicate.is_some(), computes_with_calls(checks));
@@ -133,12 +138,7 @@ impl<'t> Filling<'t> {
                 let row = if all { self.indexed_row(&row, checks, calls, cx).await? } else { Some(Cow::Borrowed(&row[..])) };
                 let Some(row) = row else { continue };
                 if layout.terms.is_empty() {
-                    sorter.push(|out| {
-                        layout.put_key(&row, out)?;
-                        let key_end = out.len();
-                        layout.put_value(&row, out);
-                        Ok(key_end)
-                    })?;
+                    sorter.push_entry(layout, &row)?;
                     continue;
                 }
                 // Terms of long texts take their time.
@@ -154,27 +154,15 @@ impl<'t> Filling<'t> {
         Ok(true)
     }
 
-    /// The next entries, of about `bytes_max` in the store; none at the end. `last`: the key before them. `23505` if two rows share a unique key.
-    fn portion(&self, entries: &mut SortedEntries, last: &mut Key, bytes_max: usize, cx: &ExecContext<'_>) -> Result<Vec<(Key, Bytes)>> {
-        let (mut portion, mut bytes) = (Vec::new(), 0);
-        while bytes < bytes_max
-            && let Some((key, value)) = entries.next()?
-        {
-            if key == *last && !self.layout().unique {
-                continue;
-            }
-            if key == *last {
-                let columns: Vec<u32> = self.index.keys.iter().map(|k| k.column).collect();
-                let mut values = Vec::with_capacity(columns.len());
-                self.layout().reader(self.table, &columns)?.read(&key, &value, &mut values)?;
-                return Err(self.duplicated(&values, cx));
-            }
-            bytes += stored_bytes(&key, &value);
-            *last = key.clone();
-            portion.push((key, value));
+    /// `23505` for the second entry with this key, if the index is unique.
+    fn refuse_duplicate(&self, key: &Key, value: &Bytes, cx: &ExecContext<'_>) -> Result<()> {
+        if !self.layout().unique {
+            return Ok(());
         }
-        super::monitor::count_index_entries(portion.len(), cx);
-        Ok(portion)
+        let columns: Vec<u32> = self.index.keys.iter().map(|k| k.column).collect();
+        let mut values = Vec::with_capacity(columns.len());
+        self.layout().reader(self.table, &columns)?.read(key, value, &mut values)?;
+        Err(self.duplicated(&values, cx))
     }
 
     fn duplicated(&self, values: &[Datum], cx: &ExecContext<'_>) -> SqlError {

@@ -9,7 +9,7 @@ use futures::future::try_join_all;
 use meridian_storage::Key;
 use meridian_txn::api::{Columns, Get};
 
-use super::sorted::EntrySorter;
+use super::entries::IndexEntries;
 use super::{Filling, table_span};
 use crate::catalog::descriptor::RelationDescriptor;
 use crate::error::Result;
@@ -52,19 +52,38 @@ pub async fn resume_fill(
 ) -> Result<Vec<Key>> {
     cx.cancel.enter().await;
     let filling = Filling::new(table, index)?;
-    let mut sorter = EntrySorter::new(filling.layout().common_prefix().len(), cx);
-    (sorter.from, state.rows_read, state.entries) = (state.from.clone(), 0, None);
-    let mut count_rows = |rows: usize, _| {
-        state.rows_read += rows as u64;
+    (state.rows_read, state.entries) = (0, None);
+    let rows = (None, state.from.clone());
+    let mut count_rows = |rows: u64| {
+        state.rows_read = rows;
         report(&state);
-        true
     };
-    filling.entries(checks, None, (&mut sorter, &mut count_rows), cx).await?;
-    let (mut written, total, mut entries) = (sorter.dropped, sorter.added, sorter.finish()?);
-    let (mut last, since, kv) = (Key::new(), cx.txn.read_timestamp(), cx.kv.clone());
+    let mut entries = IndexEntries::read(&filling, checks, rows, &mut count_rows, cx).await?;
+    let outcome = write(&filling, &mut entries, &mut state, report, cx).await;
+    entries.release().await;
+    outcome?;
+    // If the snapshot can still be read, no version after it was collected.
+    cx.get(vec![Get { key: table_span(table)?.start, columns: Columns::Existence, lock: None }]).await?;
+    // A resumed fill may list a row again.
+    state.contended.sort_unstable();
+    state.contended.dedup();
+    Ok(state.contended)
+}
+
+async fn write(
+    filling: &Filling<'_>,
+    entries: &mut IndexEntries<'_>,
+    state: &mut FillState,
+    report: &(dyn Fn(&FillState) + Sync),
+    cx: &mut ExecContext<'_>,
+) -> Result<()> {
+    let (mut written, since, kv) = (entries.skipped, cx.txn.read_timestamp(), cx.kv.clone());
     loop {
         cx.cancel.go_on().await?;
-        let portions = (0..PORTIONS).map(|_| filling.portion(&mut entries, &mut last, PORTION_BYTES, cx)).collect::<Result<Vec<_>>>()?;
+        let mut portions = Vec::with_capacity(PORTIONS);
+        while portions.len() < PORTIONS {
+            portions.push(entries.portion(PORTION_BYTES, cx).await?);
+        }
         let writing: Vec<_> = portions.iter().map(|portion| kv.fill(since, portion)).collect();
         let left_out = cx.cancel.run(try_join_all(writing)).await?.map_err(kv_error)?;
         for (portion, places) in portions.iter().zip(left_out) {
@@ -74,16 +93,10 @@ pub async fn resume_fill(
                 state.contended.push(filling.row_of(&portion[place])?);
             }
         }
-        (state.from, state.entries) = (last.clone().max(state.from), Some((written, total)));
-        report(&state);
+        (state.from, state.entries) = (entries.last.clone().max(state.from.clone()), Some((written, entries.total)));
+        report(state);
         if portions.last().is_none_or(Vec::is_empty) {
-            break;
+            return Ok(());
         }
     }
-    // If the snapshot can still be read, no version after it was collected.
-    cx.get(vec![Get { key: table_span(table)?.start, columns: Columns::Existence, lock: None }]).await?;
-    // A resumed fill may list a row again.
-    state.contended.sort_unstable();
-    state.contended.dedup();
-    Ok(state.contended)
 }

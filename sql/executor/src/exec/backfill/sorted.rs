@@ -16,8 +16,10 @@ use meridian_storage::Key;
 use crate::error::{Result, SqlError};
 use crate::exec::cancel;
 use crate::exec::context::ExecContext;
-use crate::exec::memory::Reservation;
+use crate::exec::memory::{DEFAULT_WORK_MEM_BYTES, MemoryBudget, Reservation};
+use crate::exec::scan::layout::IndexLayout;
 use crate::exec::spill::{SpillArea, SpillReader, SpillWriter, merge_fan_in};
+use crate::types::Datum;
 
 /// What an entry takes beside its bytes.
 const PLACE_BYTES: usize = size_of::<Place>();
@@ -47,10 +49,10 @@ pub struct EntrySorter {
     reservation: Reservation,
     area: SpillArea,
     /// Entries below this key are dropped.
-    pub(super) from: Key,
+    pub(in crate::exec) from: Key,
     /// The entries that were added, and those of them that were dropped.
-    pub(super) added: u64,
-    pub(super) dropped: u64,
+    pub(in crate::exec) added: u64,
+    pub(in crate::exec) dropped: u64,
     /// The bytes of the others.
     pub(super) kept_bytes: usize,
 }
@@ -59,6 +61,14 @@ impl EntrySorter {
     /// For an index whose keys begin with `prefix` bytes that are the same.
     pub fn new(prefix: usize, cx: &ExecContext<'_>) -> Self {
         Self::with_memory(prefix, cx.memory.reservation(), cx.spill.clone())
+    }
+
+    /// One of so many `sorters` of a statement that writes rows. PostgreSQL does that without a sort, so the statement's limits do not apply.
+    pub(in crate::exec) fn for_writer(prefix: usize, sorters: usize, cx: &ExecContext<'_>) -> Self {
+        let memory = MemoryBudget::within(cx.kv.memory(), cx.memory.limit.max(DEFAULT_WORK_MEM_BYTES) / sorters.max(1));
+        let mut area = cx.spill.anew();
+        area.limit = u64::MAX;
+        Self::with_memory(prefix, memory.reservation(), area)
     }
 
     /// The same outside of a statement.
@@ -96,6 +106,16 @@ impl EntrySorter {
             self.spill()?;
         }
         Ok(())
+    }
+
+    /// Adds the entry of a row in an index without terms.
+    pub(in crate::exec) fn push_entry(&mut self, layout: &IndexLayout, row: &[Datum]) -> Result<()> {
+        self.push(|out| {
+            layout.put_key(row, out)?;
+            let key_end = out.len();
+            layout.put_value(row, out);
+            Ok(key_end)
+        })
     }
 
     fn sort(&mut self) -> Result<()> {
@@ -178,14 +198,24 @@ impl SortedEntries {
     }
 }
 
-/// Appends an entry to a run: the lengths of key and value, and then both.
+/// Appends the lengths of key and value, and then both.
+pub(in crate::exec) fn encode_entry(key: &[u8], value: &[u8], out: &mut Vec<u8>) {
+    out.extend_from_slice(&(key.len() as u32).to_le_bytes());
+    out.extend_from_slice(&(value.len() as u32).to_le_bytes());
+    out.extend_from_slice(key);
+    out.extend_from_slice(value);
+}
+
+/// Takes the first entry that [`encode_entry`] has written.
+pub(in crate::exec) fn decode_entry(bytes: &mut Bytes) -> Result<(Key, Bytes)> {
+    match [(); 2].map(|()| bytes.try_get_u32_le().map(|length| length as usize)) {
+        [Ok(key), Ok(value)] if key + value <= bytes.len() => Ok((bytes.split_to(key), bytes.split_to(value))),
+        _ => Err(SqlError::internal("a sorted run is damaged")),
+    }
+}
+
 fn write_entry(run: &mut SpillWriter, key: &[u8], value: &[u8]) -> Result<()> {
-    run.push_with(|frame| {
-        frame.extend_from_slice(&(key.len() as u32).to_le_bytes());
-        frame.extend_from_slice(&(value.len() as u32).to_le_bytes());
-        frame.extend_from_slice(key);
-        frame.extend_from_slice(value);
-    })
+    run.push_with(|frame| encode_entry(key, value, frame))
 }
 
 /// A sorted run, and the unread part of its present frame.
@@ -200,10 +230,7 @@ impl Run {
             let Some((frame, _)) = self.file.next_frame()? else { return Ok(None) };
             self.frame = frame.into();
         }
-        match [(); 2].map(|()| self.frame.try_get_u32_le().map(|length| length as usize)) {
-            [Ok(key), Ok(value)] if key + value <= self.frame.len() => Ok(Some((self.frame.split_to(key), self.frame.split_to(value)))),
-            _ => Err(SqlError::internal("a sorted run is damaged")),
-        }
+        decode_entry(&mut self.frame).map(Some)
     }
 }
 

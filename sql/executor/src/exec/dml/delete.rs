@@ -15,6 +15,7 @@ use crate::exec::batch::RowBatch;
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::large_values::Unused;
 use crate::exec::relational::basic::mismatch;
+use crate::exec::scan::ScanOperator;
 use crate::exec::{Operator, fk, subquery, walk};
 use crate::plan::expr::Expr;
 use crate::plan::node::{Delete, Node, Plan, RowChecks};
@@ -87,6 +88,7 @@ impl Operator for DeleteOperator {
             batch.retain(&keep);
         }
         batch.rows().try_for_each(|row| cx.state.written.record(writer, &row[..width]))?;
+        cx.state.written.spill_if_due(&cx.spill)?;
         delete_rows(delete, writer, &batch.rows().collect::<Vec<_>>(), cx).await?;
         match &delete.returning {
             None => Ok(Some(RowBatch::new(0))),
@@ -99,5 +101,9 @@ impl Operator for DeleteOperator {
 
     fn exhausted(&self) -> bool {
         !self.by_row.has_begun() && self.source.exhausted()
+    }
+
+    fn source_scan(&mut self) -> Option<&mut ScanOperator> {
+        self.source.source_scan()
     }
 }

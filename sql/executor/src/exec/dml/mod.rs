@@ -7,7 +7,7 @@
 //! key inserted a moment ago by the same statement counts as there ([`written_rows`] keeps it from changing a row twice). Rows of a batch are applied one after the other, as PostgreSQL does,
 //! over a map of the unique keys involved: `UPDATE t SET id = id + 1` meets the same conflicts.
 //!
-//! A statement with triggers or volatile functions writes row by row instead ([`reentry`]).
+//! A statement with triggers or volatile functions writes row by row instead ([`reentry`]). A large UPDATE or DELETE writes whole pages (`page_writes`).
 //!
 //! A statement that is the whole transaction and fits one batch does not read the keys it inserts: it writes with [`Expect::Absent`] and the commit
 //! decides. [`describe::unique_violation_of`] then names the constraint.
@@ -22,10 +22,13 @@ pub mod key_changes;
 mod key_locks;
 pub mod loader;
 pub mod merge;
+mod page_changes;
+pub(super) mod page_writes;
 pub mod recording;
 pub mod reentry;
 mod row_by_row;
 pub(crate) mod row_writer;
+mod sorted_writes;
 mod stream_markers;
 pub mod update;
 mod update_locks;

@@ -16,6 +16,7 @@ use crate::exec::context::{ExecContext, table_of};
 use crate::exec::eval::eval;
 use crate::exec::large_values::Unused;
 use crate::exec::relational::basic::mismatch;
+use crate::exec::scan::ScanOperator;
 use crate::exec::{Operator, fk, sequence, subquery, walk};
 use crate::plan::expr::Expr;
 use crate::plan::node::{Node, Plan, Update};
@@ -43,10 +44,10 @@ pub struct UpdateOperator {
 pub(in crate::exec) struct Writing {
     writer: TableWriter,
     /// Places in the row of the columns that are set.
-    ordinals: Vec<usize>,
-    touched: Vec<bool>,
+    pub(super) ordinals: Vec<usize>,
+    pub(super) touched: Vec<bool>,
     /// Whether rows may get another primary key.
-    moves: bool,
+    pub(super) moves: bool,
     unused: Option<Arc<Unused>>,
 }
 
@@ -257,5 +258,9 @@ impl Operator for UpdateOperator {
 
     fn exhausted(&self) -> bool {
         !self.by_row.has_begun() && self.waiting.is_empty() && self.rest.is_none() && self.source.exhausted()
+    }
+
+    fn source_scan(&mut self) -> Option<&mut ScanOperator> {
+        self.source.source_scan().filter(|_| self.waiting.is_empty() && self.rest.is_none())
     }
 }

@@ -22,6 +22,9 @@ use crate::exec::{large_values, transaction_id};
 use crate::plan::node::RowChecks;
 use crate::types::Datum;
 
+/// Room for most keys.
+const KEY_BYTES_EXPECTED: usize = 128;
+
 /// Writes rows of one table.
 pub struct TableWriter {
     /// The table.
@@ -56,13 +59,13 @@ pub struct Entry {
 }
 
 /// Entries of a row by key, which tells the index too. A row has few, unless there are inverted indexes.
-enum ByKey<'e> {
+pub(super) enum ByKey<'e> {
     Few(&'e [Entry]),
     Many(FxHashMap<&'e Bytes, &'e Entry>),
 }
 
 impl<'e> ByKey<'e> {
-    fn new(entries: &'e [Entry]) -> Self {
+    pub fn new(entries: &'e [Entry]) -> Self {
         if entries.len() <= LINEAR_KNOWN_KEYS.get() {
             ByKey::Few(entries)
         } else {
@@ -70,7 +73,7 @@ impl<'e> ByKey<'e> {
         }
     }
 
-    fn get(&self, key: &Bytes) -> Option<&'e Entry> {
+    pub fn get(&self, key: &Bytes) -> Option<&'e Entry> {
         match self {
             ByKey::Few(entries) => entries.iter().find(|entry| entry.key == *key),
             ByKey::Many(entries) => entries.get(key).copied(),
@@ -178,8 +181,13 @@ impl TableWriter {
             return Ok(value);
         }
         let mut row = Vec::from(value);
-        transaction_id::append_xmin(&mut row, 0, cx)?;
+        self.append_xmin(&mut row, cx)?;
         Ok(row.into())
+    }
+
+    /// Completes the value of a primary entry.
+    pub(super) fn append_xmin(&self, row: &mut Vec<u8>, cx: &ExecContext<'_>) -> Result<()> {
+        if self.records_xmin { transaction_id::append_xmin(row, 0, cx) } else { Ok(()) }
     }
 
     /// [`Self::stored_value`] of an entry that is about to be written. The large values of a row are written now.
@@ -381,6 +389,11 @@ impl TableWriter {
         keys
     }
 
+    /// Whether a unique index is being built.
+    pub(super) fn has_building_index(&self) -> bool {
+        !self.building.is_empty()
+    }
+
     fn is_building(&self, entry: &Entry) -> bool {
         entry.unique && self.building.contains(&entry.layout)
     }
@@ -473,28 +486,43 @@ impl TableWriter {
     pub fn remove_rows<'r>(&self, rows: impl Iterator<Item = &'r [Datum]>, checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
         let (mut keys, mut ends) = (Vec::new(), Vec::new());
         for row in rows {
-            let row = self.with_expressions(row, checks, cx)?;
-            for layout in &self.layouts {
-                if let Some((_, predicate)) = checks.predicates.iter().find(|(id, _)| *id == layout.id)
-                    && !eval_bool(predicate, &row, &mut cx.eval())?
-                {
-                    continue;
-                }
-                if layout.terms.is_empty() {
-                    layout.put_key(&row, &mut keys)?;
-                    ends.push(keys.len());
-                    continue;
-                }
-                for key in layout.term_keys(&row)? {
-                    keys.extend_from_slice(&key);
-                    ends.push(keys.len());
-                }
-            }
+            self.visit_keys(row, 0, checks, cx, |_, key| {
+                keys.extend_from_slice(key);
+                ends.push(keys.len());
+                Ok(())
+            })?;
         }
         let (keys, mut start) = (Bytes::from(keys), 0);
         for end in ends {
             cx.delete(keys.slice(start..end))?;
             start = end;
+        }
+        Ok(())
+    }
+
+    /// Passes the layout and the key of each entry of a row to `visit`, from the layout `first` on.
+    pub(super) fn visit_keys(
+        &self,
+        row: &[Datum],
+        first: usize,
+        checks: &RowChecks,
+        cx: &mut ExecContext<'_>,
+        mut visit: impl FnMut(usize, &[u8]) -> Result<()>,
+    ) -> Result<()> {
+        let (row, mut key) = (self.with_expressions(row, checks, cx)?, Vec::with_capacity(KEY_BYTES_EXPECTED));
+        for (at, layout) in self.layouts.iter().enumerate().skip(first) {
+            if let Some((_, predicate)) = checks.predicates.iter().find(|(id, _)| *id == layout.id)
+                && !eval_bool(predicate, &row, &mut cx.eval())?
+            {
+                continue;
+            }
+            if layout.terms.is_empty() {
+                key.clear();
+                layout.put_key(&row, &mut key)?;
+                visit(at, &key)?;
+            } else {
+                layout.term_keys(&row)?.iter().try_for_each(|key| visit(at, key))?;
+            }
         }
         Ok(())
     }

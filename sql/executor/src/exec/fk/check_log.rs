@@ -6,11 +6,11 @@ use std::sync::Arc;
 use meridian_clock::thresholds::CHECKS_IN_MEMORY;
 
 use super::Check;
-use super::shared_log::SharedLog;
 use crate::cancel::CancelToken;
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
 use crate::error::{Result, SqlError};
 use crate::exec::batch::RowBatch;
+use crate::exec::shared_log::SharedLog;
 use crate::exec::spill::SpillArea;
 use crate::exec::value;
 use crate::types::Datum;

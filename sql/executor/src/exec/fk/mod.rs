@@ -32,7 +32,6 @@ mod partition;
 pub(in crate::exec) mod region_key;
 mod region_moves;
 pub mod regional;
-pub(in crate::exec) mod shared_log;
 mod spilled_checks;
 pub(crate) mod temporal;
 mod unchecked_keys;

@@ -1,14 +1,16 @@
-//! Turns the input of a plan node into the steps of a fragment, and the node into what combines their outputs.
+//! Turns the input of a plan node into stages of fragments, and the node into what combines the outputs of the last stage.
 //!
-//! One scan is *partitioned*: each fragment reads a part of it. Every output row must come from exactly one of its rows, so it lies on the left of
-//! all joins above it that are not inner ones.
+//! Every row of a stage comes from exactly one of its fragments. So a stage reads either one *partitioned* scan or one partition of exchanges, and that
+//! input lies on the left of all joins above it that are not inner ones. A fragment reads the other sides whole, or the part that is aligned with its own.
 
 use std::sync::Arc;
 
+use meridian_clock::thresholds::AUTO_FRAGMENT_ROWS;
 use meridian_storage::Span;
 
 use super::message::{Operation, Step, WireSortKey};
 use super::pipeline::placeholder;
+use super::shape::{Join, largest_scan, origin, partitioned_scan, reduced_input};
 use crate::exec::context::{ExecContext, node_id};
 use crate::exec::eval::eval;
 use crate::exec::program::wire::{Needs, WireExpr, to_wire};
@@ -18,26 +20,60 @@ use crate::exec::scan::ranges::{self, Stretch};
 use crate::exec::walk;
 use crate::functions::FunctionBody;
 use crate::plan::expr::Expr;
-use crate::plan::node::{Aggregate, AggregateCall, AggregatePhase, Extent, IndexRange, JoinKind, Node, Plan, Scan, SortKey};
-use crate::plan::optimize::KeyLookup;
+use crate::plan::node::{Aggregate, AggregateCall, AggregatePhase, IndexRange, Node, Plan, SortKey};
 use crate::types::{DataType, Datum};
 
 /// The most rows of a top-N sort that is distributed.
 const TOP_ROWS_MAX: i64 = 10_000;
-/// The deepest input that is distributed.
-const DEPTH_MAX: usize = 32;
-/// Groups must be so many times fewer than the rows of the partitioned scan.
-const REDUCTION_MIN: f64 = 4.0;
+/// A copy of a join's small side for another core counts as so many for other nodes, since a scan uses all cores anyway.
+const CORE_COPY_WEIGHT: f64 = 4.0;
+
+/// How a plan is to be distributed.
+#[derive(Clone, Copy)]
+pub(super) struct Strategy {
+    /// The nodes that lead its largest scan, and the fragments on each.
+    pub nodes: usize,
+    pub cores: usize,
+    pub large_joins: LargeJoins,
+    /// Other estimates do not count.
+    pub is_forced: bool,
+}
+
+/// What becomes of a join whose other side is too large for each fragment to read it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum LargeJoins {
+    Refused,
+    /// Aggregates below other operators are exchanged too.
+    Exchanged,
+    Broadcast,
+}
 
 pub(super) struct Compiled<'p> {
-    pub steps: Vec<Step>,
-    /// The plan node of each of the first steps.
-    pub nodes: Vec<&'p Plan>,
-    /// The scans, in the order of the steps.
-    pub sources: Vec<Source<'p>>,
+    /// Each stands behind those that it reads.
+    pub stages: Vec<Stage<'p>>,
     pub needs_session: bool,
-    /// The node at the gateway, over the outputs of all fragments.
-    pub consumer: Plan,
+}
+
+/// The operators between two exchanges.
+#[derive(Default)]
+pub(super) struct Stage<'p> {
+    pub steps: Vec<Step>,
+    /// One for each step.
+    pub owners: Vec<Owner<'p>>,
+    /// The scans, and the numbers of the stages that it receives, each in the order of the steps.
+    pub sources: Vec<Source<'p>>,
+    pub inputs: Vec<usize>,
+    /// What its rows are partitioned by. `None`: they go to the gateway.
+    pub keys: Option<Vec<WireExpr>>,
+}
+
+/// What a step is in the plan.
+#[derive(Clone, Copy)]
+pub(super) enum Owner<'p> {
+    Node(&'p Plan),
+    /// The exchange below this node.
+    InputOf(&'p Plan),
+    None,
 }
 
 pub(super) struct Source<'p> {
@@ -58,127 +94,111 @@ pub(super) enum Role {
     Broadcast,
 }
 
-struct Join<'p> {
-    sides: [&'p Plan; 2],
-    kind: JoinKind,
-    keys: [Vec<&'p Expr>; 2],
-    residual: Option<&'p Expr>,
-}
-
-impl<'p> Join<'p> {
-    fn of(plan: &'p Plan) -> Option<Self> {
-        let (left, right, kind, residual, keys) = match &plan.node {
-            Node::HashJoin { left, right, kind, left_keys, right_keys, residual } => {
-                (left, right, kind, residual, [left_keys, right_keys].map(|keys| keys.iter().collect()))
-            }
-            Node::MergeJoin { left, right, kind, left_keys, right_keys, residual } => {
-                (left, right, kind, residual, [left_keys, right_keys].map(|keys| keys.iter().map(|key| &key.expr).collect()))
-            }
-            _ => return None,
-        };
-        Some(Join { sides: [&**left, &**right], kind: *kind, keys, residual: residual.as_ref() })
-    }
-
-    /// Whether a filter may leave so few rows of one side that the gateway would look their partners up, instead of scanning the other side.
-    fn may_look_up(&self, cx: &ExecContext<'_>) -> bool {
-        [(0, 1), (1, 0)].into_iter().any(|(scanned, other)| {
-            let is_filtered = &mut |plan: &Plan| matches!(&plan.node, Node::Scan(scan) if scan.filter.is_some() || !scan.ranges.is_empty());
-            let lookup = KeyLookup::find(self.sides[scanned], &self.keys[scanned], false, &cx.catalog);
-            lookup.is_some_and(|lookup| self.sides[other].rows <= 10.0 * lookup.keys_max(self.sides[scanned]) as f64)
-                && walk::any_node(self.sides[other], is_filtered)
-        })
-    }
-}
-
-/// The input of a node that reduces its rows and can do so in two phases.
-fn reduced_input(plan: &Plan) -> Option<&Plan> {
-    match &plan.node {
-        Node::Sort { input, limit: Some(_), .. } | Node::Distinct { input } => Some(input),
-        Node::Aggregate(aggregate) if aggregate.phase == AggregatePhase::Complete && aggregate.sets.is_empty() && !aggregate.sorted => {
-            Some(&aggregate.input)
+impl<'p> Source<'p> {
+    /// `None`: the scan runs at the gateway.
+    pub fn of(plan: &'p Plan, role: Role, cx: &mut ExecContext<'_>) -> Option<Self> {
+        let (Node::Scan(scan), mut suspends) = (&plan.node, false) else { return None };
+        walk::for_each_expr(plan, &mut |expr| suspends |= walk::suspends(expr));
+        let may_skip_regions = scan.ranges.iter().any(|range| range.elsewhere) || crate::plan::region_key::values(scan).is_some();
+        if suspends || may_skip_regions || scan.columns.is_empty() {
+            return None;
         }
-        _ => None,
+        let (access, whole, mut stretches) = (scan.derived.get(|| Access::new(scan)).ok()?, [IndexRange::default()], Vec::new());
+        for range in if scan.ranges.is_empty() { &whole[..] } else { &scan.ranges } {
+            ranges::stretches(&access.layout, range, &[], &mut cx.eval(), &mut stretches).ok()?;
+        }
+        Some(Source { plan, access, spans: stretches.into_iter().map(Stretch::into_span).collect(), role })
     }
 }
 
-/// The scan that would be partitioned, if the shape of `plan` allows fragments. It allocates nothing.
-pub(super) fn partitioned_scan(plan: &Plan) -> Option<&Plan> {
-    largest_scan(reduced_input(plan)?, DEPTH_MAX)
-}
+impl<'p> Stage<'p> {
+    fn push(mut self, operation: Operation, plan: &'p Plan) -> Self {
+        self.steps.push(Step { operation, types: plan.columns.iter().map(|column| column.ty).collect(), estimated_rows: plan.rows });
+        self.owners.push(Owner::Node(plan));
+        self
+    }
 
-fn largest_scan(plan: &Plan, depth: usize) -> Option<&Plan> {
-    let depth = depth.checked_sub(1)?;
-    match &plan.node {
-        Node::Scan(scan) => {
-            let is_plain = scan.lock.is_none() && scan.limit.is_none() && scan.aggregate.is_none() && scan.search.is_none();
-            (is_plain && !scan.fetch_primary && matches!(scan.extent, Extent::Whole)).then_some(plan)
-        }
-        Node::Filter { input, .. } | Node::Project { input, .. } => largest_scan(input, depth),
-        Node::HashJoin { left, right, kind, .. } | Node::MergeJoin { left, right, kind, .. } if *kind != JoinKind::Full => {
-            let (left, right) = (largest_scan(left, depth)?, largest_scan(right, depth)?);
-            Some(if *kind == JoinKind::Inner && right.rows > left.rows { right } else { left })
-        }
-        _ => None,
+    /// Appends a step that has no plan node. Without `types` it keeps its columns.
+    fn reduce(&mut self, operation: Operation, types: Option<Vec<DataType>>) -> Option<()> {
+        let last = self.steps.last()?;
+        self.steps.push(Step { operation, types: types.unwrap_or_else(|| last.types.clone()), estimated_rows: last.estimated_rows });
+        self.owners.push(Owner::None);
+        Some(())
+    }
+
+    /// A plan that stands for its rows. `None`: they cannot travel. The spill codec cannot count rows without columns, and records stay where they are.
+    fn output(&self) -> Option<Plan> {
+        let Step { types, estimated_rows, .. } = self.steps.last()?;
+        let can_travel = !types.is_empty() && !types.iter().any(|ty| matches!(*ty, DataType::RECORD | DataType::RECORD_ARRAY));
+        can_travel.then(|| placeholder(types, *estimated_rows))
+    }
+
+    /// Both sides of a join.
+    fn beside(mut self, right: Stage<'p>) -> Self {
+        self.steps.extend(right.steps);
+        self.owners.extend(right.owners);
+        self.sources.extend(right.sources);
+        self.inputs.extend(right.inputs);
+        self
     }
 }
 
-/// The scan whose column an expression over `plan` is, and that column's id. No outer join pads it.
-fn origin<'p>(plan: &'p Plan, expr: &Expr) -> Option<(&'p Plan, u32)> {
-    use DataType as T;
-    let (ordinal, ty) = match expr {
-        Expr::Column { ordinal, ty } => (*ordinal, *ty),
-        Expr::Cast { input, from: T::INT2 | T::INT4, to: T::INT4 | T::INT8, .. }
-        | Expr::Cast { input, from: T::VARCHAR, to: T::TEXT, typmod: -1, .. } => return origin(plan, input),
-        _ => return None,
+/// Whether a join that compares these two columns makes a source aligned: if both lead their indexes, and a fragment has only some values of one, it
+/// needs no others of the other. `own` is of the side that the fragments divide. Returns the position of that source in `other`.
+fn aligned_source(own: (&Stage<'_>, Option<(&Plan, u32)>), other: (&Stage<'_>, Option<(&Plan, u32)>)) -> Option<usize> {
+    let source_of = |(stage, column): (&Stage<'_>, Option<(&Plan, u32)>)| {
+        let (scan, id) = column?;
+        let leads = |source: &Source<'_>| source.access.layout.keys.first().is_some_and(|key| key.column == id);
+        stage.sources.iter().position(|source| node_id(source.plan) == node_id(scan) && leads(source))
     };
-    match &plan.node {
-        Node::Scan(scan) => Some((plan, *scan.columns.get(ordinal)?)),
-        Node::Filter { input, .. } => origin(input, expr),
-        Node::Project { input, exprs } => origin(input, exprs.get(ordinal)?),
-        _ => {
-            let Join { sides: [left, right], kind, .. } = Join::of(plan)?;
-            match ordinal.checked_sub(left.columns.len()) {
-                None => origin(left, expr),
-                Some(ordinal) => origin(right, &Expr::Column { ordinal, ty }).filter(|_| kind == JoinKind::Inner),
-            }
-        }
-    }
+    let (divided, at) = (&own.0.sources[source_of(own)?], source_of(other)?);
+    (divided.role != Role::Broadcast && divided.access.layout.is_aligned_with(&other.0.sources[at].access.layout)).then_some(at)
 }
 
-/// `None`: a part of the plan must run at the gateway, or the estimates speak against fragments and `is_forced` is false.
-pub(super) fn compile<'p>(plan: &'p Plan, is_forced: bool, cx: &mut ExecContext<'_>) -> Option<Compiled<'p>> {
-    let (input, partitioned) = (reduced_input(plan)?, partitioned_scan(plan)?);
-    if !is_forced && !matches!(plan.node, Node::Sort { .. }) && plan.rows * REDUCTION_MIN > partitioned.rows {
-        return None;
-    }
-    let needs = Needs { active: cx.kv.version(), ..Needs::default() };
-    let mut compiler = Compiler { cx, needs, partitioned, is_forced, steps: Vec::new(), nodes: Vec::new(), sources: Vec::new() };
-    compiler.input(input)?;
+/// The stages, and the node at the gateway. `None`: a part of the plan must run there, or the estimates speak against this strategy.
+pub(super) fn compile<'p>(plan: &'p Plan, strategy: Strategy, cx: &mut ExecContext<'_>) -> Option<(Compiled<'p>, Plan)> {
+    let mut compiler = Compiler::new(partitioned_scan(plan)?, strategy, cx);
+    let mut last = compiler.input(reduced_input(plan)?, Role::Partitioned)?;
     let node = match &plan.node {
-        Node::Sort { keys, limit: Some(limit), .. } => compiler.top(keys, limit)?,
-        Node::Aggregate(aggregate) => Node::Aggregate(Box::new(compiler.aggregate(aggregate)?)),
+        Node::Sort { keys, limit: Some(limit), .. } => compiler.top(&mut last, keys, limit)?,
+        Node::Aggregate(aggregate) => Node::Aggregate(Box::new(compiler.combined_aggregate(&mut last, aggregate)?)),
         // It returns its first rows at once, which a fragment cannot.
         Node::Distinct { .. } if compiler.cx.pace.wanted == u64::MAX => {
-            Node::Distinct { input: Box::new(compiler.reduce(Operation::Distinct, None)?) }
+            last.reduce(Operation::Distinct, None)?;
+            Node::Distinct { input: Box::new(last.output()?) }
         }
         _ => return None,
     };
-    let consumer = Plan { node, columns: plan.columns.clone(), rows: plan.rows, cost: plan.cost, guarantees: None };
-    let Compiler { steps, nodes, sources, needs, .. } = compiler;
-    Some(Compiled { steps, nodes, sources, needs_session: needs.session, consumer })
+    Some((compiler.finish(last), Plan { node, columns: plan.columns.clone(), rows: plan.rows, cost: plan.cost, guarantees: None }))
+}
+
+/// One stage that returns the rows of `plan`, which has a single scan.
+pub(super) fn compile_rows<'p>(plan: &'p Plan, cx: &mut ExecContext<'_>) -> Option<Compiled<'p>> {
+    let strategy = Strategy { nodes: 1, cores: 1, large_joins: LargeJoins::Refused, is_forced: false };
+    let mut compiler = Compiler::new(largest_scan(plan)?, strategy, cx);
+    let stage = compiler.input(plan, Role::Partitioned)?;
+    Some(compiler.finish(stage))
 }
 
 struct Compiler<'p, 'c, 'x> {
     cx: &'c mut ExecContext<'x>,
     needs: Needs,
-    partitioned: &'p Plan,
-    is_forced: bool,
-    steps: Vec<Step>,
-    nodes: Vec<&'p Plan>,
-    sources: Vec<Source<'p>>,
+    largest: &'p Plan,
+    strategy: Strategy,
+    /// The stages that end in an exchange.
+    stages: Vec<Stage<'p>>,
 }
 
-impl<'p> Compiler<'p, '_, '_> {
+impl<'p, 'c, 'x> Compiler<'p, 'c, 'x> {
+    fn new(largest: &'p Plan, strategy: Strategy, cx: &'c mut ExecContext<'x>) -> Self {
+        Compiler { needs: Needs { active: cx.kv.version(), ..Needs::default() }, cx, largest, strategy, stages: Vec::new() }
+    }
+
+    fn finish(mut self, last: Stage<'p>) -> Compiled<'p> {
+        self.stages.push(last);
+        Compiled { stages: self.stages, needs_session: self.needs.session }
+    }
+
     fn expr(&mut self, expr: &Expr) -> Option<WireExpr> {
         to_wire(expr, &mut self.cx.eval(), &mut self.needs).ok()?
     }
@@ -187,109 +207,118 @@ impl<'p> Compiler<'p, '_, '_> {
         exprs.into_iter().map(|expr| self.expr(expr)).collect()
     }
 
-    fn input(&mut self, plan: &'p Plan) -> Option<()> {
-        let operation = match &plan.node {
-            Node::Scan(scan) => self.scan(plan, scan)?,
-            Node::Filter { input, predicate } => self.input(input).and_then(|()| self.expr(predicate)).map(Operation::Filter)?,
-            Node::Project { input, exprs } => self.input(input).and_then(|()| self.exprs(exprs)).map(Operation::Project)?,
-            _ => self.join(&Join::of(plan)?)?,
+    /// The unfinished stage that returns the rows of `plan`: divided among its fragments, or with `Role::Broadcast` all of them in each.
+    fn input(&mut self, plan: &'p Plan, role: Role) -> Option<Stage<'p>> {
+        let (stage, operation) = match &plan.node {
+            Node::Scan(scan) => {
+                let source = Source::of(plan, role, self.cx)?;
+                let program = ScanProgram::compile(scan, &source.access.layout, self.cx).ok()??.encode().ok()?;
+                (Stage { sources: vec![source], ..Stage::default() }, Operation::Scan(program))
+            }
+            Node::Filter { input, predicate } => (self.input(input, role)?, Operation::Filter(self.expr(predicate)?)),
+            Node::Project { input, exprs } => (self.input(input, role)?, Operation::Project(self.exprs(exprs)?)),
+            Node::Aggregate(aggregate) if role == Role::Partitioned => self.exchanged_aggregate(plan, aggregate)?,
+            _ => self.join(plan, &Join::of(plan)?, role)?,
         };
-        self.steps.push(Step { operation, types: plan.columns.iter().map(|column| column.ty).collect(), estimated_rows: plan.rows });
-        self.nodes.push(plan);
-        Some(())
+        Some(stage.push(operation, plan))
     }
 
-    fn scan(&mut self, plan: &'p Plan, scan: &Scan) -> Option<Operation> {
-        let mut suspends = false;
-        walk::for_each_expr(plan, &mut |expr| suspends |= walk::suspends(expr));
-        let may_skip_regions = scan.ranges.iter().any(|range| range.elsewhere) || crate::plan::region_key::values(scan).is_some();
-        if suspends || may_skip_regions || scan.columns.is_empty() {
+    /// Whether an exchange is worth its cost for an operator that would otherwise hold so many rows in one place.
+    fn may_exchange(&self, rows: f64) -> bool {
+        self.strategy.large_joins == LargeJoins::Exchanged && (self.strategy.is_forced || rows >= AUTO_FRAGMENT_ROWS.get())
+    }
+
+    /// Ends `stage`, and begins one that receives its rows for `consumer`.
+    fn exchange(&mut self, stage: Stage<'p>, keys: Vec<WireExpr>, consumer: &'p Plan) -> Option<Stage<'p>> {
+        stage.output()?;
+        let steps = vec![Step { operation: Operation::Receive, ..stage.steps.last()?.clone() }];
+        self.stages.push(Stage { keys: Some(keys), ..stage });
+        Some(Stage { steps, owners: vec![Owner::InputOf(consumer)], inputs: vec![self.stages.len() - 1], ..Stage::default() })
+    }
+
+    fn join(&mut self, plan: &'p Plan, join: &Join<'p>, role: Role) -> Option<(Stage<'p>, Operation)> {
+        if !self.strategy.is_forced && join.may_look_up(self.cx) {
             return None;
         }
-        let (access, whole, mut stretches) = (scan.derived.get(|| Access::new(scan)).ok()?, [IndexRange::default()], Vec::new());
-        for range in if scan.ranges.is_empty() { &whole[..] } else { &scan.ranges } {
-            ranges::stretches(&access.layout, range, &[], &mut self.cx.eval(), &mut stretches).ok()?;
-        }
-        let program = ScanProgram::compile(scan, &access.layout, self.cx).ok()??.encode().ok()?;
-        let role = if node_id(plan) == node_id(self.partitioned) { Role::Partitioned } else { Role::Broadcast };
-        self.sources.push(Source { plan, access, spans: stretches.into_iter().map(Stretch::into_span).collect(), role });
-        Some(Operation::Scan(program))
-    }
-
-    fn join(&mut self, join: &Join<'p>) -> Option<Operation> {
-        if !self.is_forced && join.may_look_up(self.cx) {
-            return None;
-        }
-        join.sides.into_iter().try_for_each(|side| self.input(side))?;
-        let [left_keys, right_keys] = &join.keys;
-        for (left, right) in left_keys.iter().zip(right_keys) {
-            self.align(join.kind, [origin(join.sides[0], left), origin(join.sides[1], right)]);
-        }
-        let residual = self.exprs(join.residual)?.pop();
-        let (left_keys, right_keys) = (self.exprs(left_keys.iter().copied())?, self.exprs(right_keys.iter().copied())?);
-        Some(Operation::Join { kind: join.kind, left_keys, right_keys, residual })
-    }
-
-    /// A join compares these two columns. If both lead their indexes, and a fragment has only some values of one, it needs no others of the other.
-    fn align(&mut self, kind: JoinKind, columns: [Option<(&Plan, u32)>; 2]) {
-        let source_of = |column: Option<(&Plan, u32)>| {
-            let (scan, id) = column?;
-            let leads = |source: &Source<'_>| source.access.layout.keys.first().is_some_and(|key| key.column == id);
-            self.sources.iter().position(|source| node_id(source.plan) == node_id(scan) && leads(source))
+        let (left_keys, right_keys) = (self.exprs(join.keys[0].iter().copied())?, self.exprs(join.keys[1].iter().copied())?);
+        let divided = join.divided_side()?;
+        let own = self.input(join.sides[divided], role)?;
+        let mut sides = match self.other_side(join, &own, role) {
+            Some(other) => [own, other],
+            None if role == Role::Partitioned && self.may_exchange(join.sides[0].rows.min(join.sides[1].rows)) => {
+                let (other, keys) = (self.input(join.sides[1 - divided], role)?, [&left_keys, &right_keys]);
+                [self.exchange(own, keys[divided].clone(), plan)?, self.exchange(other, keys[1 - divided].clone(), plan)?]
+            }
+            None => return None,
         };
-        let [Some(a), Some(b)] = columns.map(source_of) else { return };
-        let other = match [a, b].map(|source| self.sources[source].role == Role::Broadcast) {
-            [false, true] => b,
-            [true, false] if kind == JoinKind::Inner => a,
-            _ => return,
-        };
-        if self.sources[a].access.layout.is_aligned_with(&self.sources[b].access.layout) {
-            self.sources[other].role = Role::Aligned;
+        sides.rotate_left(divided);
+        let ([left, right], residual) = (sides, self.exprs(join.residual)?.pop());
+        Some((left.beside(right), Operation::Join { kind: join.kind, left_keys, right_keys, residual }))
+    }
+
+    /// The side of a join that each fragment of `own` reads for itself. `None`: that costs too much, or is impossible.
+    fn other_side(&mut self, join: &Join<'p>, own: &Stage<'p>, role: Role) -> Option<Stage<'p>> {
+        let divided = join.divided_side()?;
+        let mut other = self.input(join.sides[1 - divided], Role::Broadcast)?;
+        for keys in join.keys[divided].iter().zip(&join.keys[1 - divided]) {
+            let columns = (origin(join.sides[divided], keys.0), origin(join.sides[1 - divided], keys.1));
+            if let Some(at) = aligned_source((own, columns.0), (&other, columns.1)) {
+                other.sources[at].role = Role::Aligned;
+            }
         }
+        let broadcast = own.sources.iter().chain(&other.sources).filter(|source| source.role == Role::Broadcast);
+        let (rows, cost) = broadcast.fold((0.0, 0.0), |(rows, cost), source| (rows + source.plan.rows, cost + source.plan.cost));
+        let Strategy { nodes, cores, large_joins, .. } = self.strategy;
+        // The further copies must cost less than the largest scan does.
+        let copies = (nodes - 1) as f64 + CORE_COPY_WEIGHT * (nodes * (cores - 1)) as f64;
+        let is_cheap = rows * copies <= self.largest.rows && cost * copies <= self.largest.cost;
+        (is_cheap || role == Role::Broadcast || large_joins == LargeJoins::Broadcast).then_some(other)
     }
 
-    /// Appends a step that has no plan node. Without `types` it keeps its columns. Returns a plan that stands for its output.
-    fn reduce(&mut self, operation: Operation, types: Option<Vec<DataType>>) -> Option<Plan> {
-        let last = self.steps.last()?;
-        let step = Step { operation, types: types.unwrap_or_else(|| last.types.clone()), estimated_rows: last.estimated_rows };
-        // The spill codec cannot count rows without columns, and records stay at the gateway.
-        let can_travel = !step.types.is_empty() && !step.types.iter().any(|ty| matches!(*ty, DataType::RECORD | DataType::RECORD_ARRAY));
-        let output = can_travel.then(|| placeholder(&step.types, step.estimated_rows));
-        self.steps.push(step);
-        output
+    /// Partial states are partitioned by their groups, so that one fragment finishes each group.
+    fn exchanged_aggregate(&mut self, plan: &'p Plan, aggregate: &'p Aggregate) -> Option<(Stage<'p>, Operation)> {
+        let Aggregate { input, groups, calls, phase, .. } = aggregate;
+        let wire = wire_aggregate(groups, calls, &mut self.cx.eval(), &mut self.needs).ok()?.filter(|_| self.may_exchange(plan.rows))?;
+        let mut stage = self.input(input, Role::Partitioned)?;
+        if *phase == AggregatePhase::Complete {
+            self.partial_states(&mut stage, groups, calls)?;
+        }
+        let keys = self.exprs(&group_columns(groups))?;
+        Some((self.exchange(stage, keys, plan)?, Operation::FinalAggregate(wire)))
     }
 
-    fn top(&mut self, keys: &[SortKey], limit: &Expr) -> Option<Node> {
+    fn top(&mut self, stage: &mut Stage<'p>, keys: &[SortKey], limit: &Expr) -> Option<Node> {
         let rows = eval(limit, &[], &mut self.cx.eval()).ok()?.as_i64().filter(|rows| (1..=TOP_ROWS_MAX).contains(rows))?;
         let wire =
             |key: &SortKey| Some(WireSortKey { expr: self.expr(&key.expr)?, descending: key.descending, nulls_first: key.nulls_first });
-        let operation = Operation::Top { keys: keys.iter().map(wire).collect::<Option<_>>()?, rows };
+        stage.reduce(Operation::Top { keys: keys.iter().map(wire).collect::<Option<_>>()?, rows }, None)?;
         let limit = Some(Expr::Const { value: Datum::Int8(rows), ty: DataType::INT8 });
-        Some(Node::Sort { input: Box::new(self.reduce(operation, None)?), keys: keys.to_vec(), limit })
+        Some(Node::Sort { input: Box::new(stage.output()?), keys: keys.to_vec(), limit })
     }
 
-    fn aggregate(&mut self, aggregate: &Aggregate) -> Option<Aggregate> {
+    /// The aggregate at the gateway, over what `stage` makes of its rows.
+    fn combined_aggregate(&mut self, stage: &mut Stage<'p>, aggregate: &Aggregate) -> Option<Aggregate> {
         let Aggregate { groups, calls, grouping, .. } = aggregate;
-        let (input, calls, phase) = match calls.iter().any(|call| call.distinct) {
-            true => self.distinct_arguments(groups, calls).map(|(input, calls)| (input, calls, AggregatePhase::Complete))?,
-            false => (self.partial_states(groups, calls)?, calls.clone(), AggregatePhase::Final),
+        let (calls, phase) = match calls.iter().any(|call| call.distinct) {
+            true => (self.distinct_arguments(stage, groups, calls)?, AggregatePhase::Complete),
+            false => self.partial_states(stage, groups, calls).map(|()| (calls.clone(), AggregatePhase::Final))?,
         };
-        let groups = groups.iter().enumerate().map(|(ordinal, group)| Expr::Column { ordinal, ty: group.ty() }).collect();
+        let (input, groups) = (stage.output()?, group_columns(groups));
         Some(Aggregate { input, groups, sets: Vec::new(), calls, grouping: grouping.clone(), sorted: false, phase })
     }
 
-    fn partial_states(&mut self, groups: &[Expr], calls: &[AggregateCall]) -> Option<Plan> {
+    fn partial_states(&mut self, stage: &mut Stage<'p>, groups: &[Expr], calls: &[AggregateCall]) -> Option<()> {
         let mut types: Vec<DataType> = groups.iter().map(Expr::ty).collect();
         for call in calls {
             let FunctionBody::Aggregate { partial: partial @ [_, ..], .. } = call.function.0.body else { return None };
             types.extend_from_slice(partial);
         }
         let wire = wire_aggregate(groups, calls, &mut self.cx.eval(), &mut self.needs).ok()??;
-        self.reduce(Operation::PartialAggregate(wire), Some(types))
+        stage.reduce(Operation::PartialAggregate(wire), Some(types))
     }
 
-    /// If all calls ignore duplicates, a fragment returns the distinct groups and arguments. Returns those, and the calls over them.
-    fn distinct_arguments(&mut self, groups: &[Expr], calls: &[AggregateCall]) -> Option<(Plan, Vec<AggregateCall>)> {
+    /// If all calls ignore duplicates, a fragment returns the distinct groups and arguments. Returns the calls over them.
+    fn distinct_arguments(&mut self, stage: &mut Stage<'p>, groups: &[Expr], calls: &[AggregateCall]) -> Option<Vec<AggregateCall>> {
         let (mut exprs, mut calls) = (groups.to_vec(), calls.to_vec());
         for call in &mut calls {
             if !call.distinct || !call.order.is_empty() {
@@ -300,8 +329,12 @@ impl<'p> Compiler<'p, '_, '_> {
                 exprs.push(std::mem::replace(expr, column));
             }
         }
-        let project = Operation::Project(self.exprs(&exprs)?);
-        self.reduce(project, Some(exprs.iter().map(Expr::ty).collect()))?;
-        Some((self.reduce(Operation::Distinct, None)?, calls))
+        stage.reduce(Operation::Project(self.exprs(&exprs)?), Some(exprs.iter().map(Expr::ty).collect()))?;
+        stage.reduce(Operation::Distinct, None).map(|()| calls)
     }
+}
+
+/// The groups of an aggregate in the rows of its partial states.
+pub(super) fn group_columns(groups: &[Expr]) -> Vec<Expr> {
+    groups.iter().enumerate().map(|(ordinal, group)| Expr::Column { ordinal, ty: group.ty() }).collect()
 }

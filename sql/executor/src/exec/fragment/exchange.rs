@@ -1,198 +1,158 @@
-//! The gateway's side: sends all fragments at once, waits for their answers, and runs those without one itself (E4).
+//! Repartitions rows by the hash of a key, between the cores of a node as between nodes.
+//!
+//! ```text
+//!   producers   each splits its rows into one partition for each consumer, and its node keeps that output   (`outputs`)
+//!   consumers   start when all producers have ended; each fetches its partition of every output
+//! ```
+//! No producer waits for a consumer, so stages cannot deadlock, and a fetch can be repeated.
+//!
+//! **(E5) A consumer fails unless it gets the last chunk of every output.**
 
 use std::collections::VecDeque;
-use std::time::Duration;
+use std::sync::LazyLock;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::join_all;
 use meridian_clock::controls::Mechanism;
-use meridian_txn::api::{Kv, NodeId};
-use serde::de::DeserializeOwned;
-use tokio::time::{Instant, sleep, timeout};
+use meridian_clock::thresholds::EXCHANGE_CHUNK_BYTES;
 
-use super::FragmentEnvelope;
-use super::compile::Compiled;
-use super::message::{Answer, Figures, Request, RunId, Task};
+use super::message::{Chunk, ChunkId, Producer};
+use super::outputs::{Output, OutputWriter};
+use super::peers::Peers;
 use super::pipeline::Pipeline;
-use super::placement::Fragment;
-use crate::error::Result;
+use crate::error::{Result, SqlError};
 use crate::exec::batch::RowBatch;
-use crate::exec::context::{ExecContext, kv_error, node_id};
-use crate::exec::memory::Reservation;
+use crate::exec::columns::{self, Batch, ColumnBatch, operand};
+use crate::exec::context::ExecContext;
 use crate::exec::program::ScanProgram;
-use crate::exec::{Operator, monitor};
-use crate::plan::node::{Node, Plan, Scan};
+use crate::exec::{Operator, subquery, value};
+use crate::plan::expr::Expr;
+use crate::plan::node::Plan;
+use crate::types::{DataType, Datum, NO_TYPMOD};
 
-/// The bytes of rows in one answer, and in all answers together.
-const ANSWER_BYTES_MAX: usize = 16 << 20;
-const ALL_ANSWERS_BYTES_MAX: usize = 64 << 20;
-const HEARTBEAT_EVERY: Duration = Duration::from_millis(500);
-/// A fragment is lost when its node has not confirmed it for so long.
-const LOST_AFTER: Duration = Duration::from_secs(3);
-/// How long a statement that has been stopped waits to tell the nodes. The others miss their heartbeats.
-const CANCEL_TIMEOUT: Duration = Duration::from_millis(20);
+/// The outputs that a consumer fetches from at a time.
+const FETCHES_AT_ONCE: usize = 8;
+/// Differs from the seeds with which joins and aggregates split their rows over files.
+const HASH_SEED: u64 = 0x6578_6368;
 
-struct Peers<'a> {
-    kv: &'a dyn Kv,
-    envelope: FragmentEnvelope,
-    id: RunId,
+/// The partition of the rows with this key.
+fn partition_of(key: &[Datum], partitions: usize) -> usize {
+    let mixed = value::hash_row(key, HASH_SEED).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    (((mixed >> 32) * partitions as u64) >> 32) as usize
 }
 
-impl Peers<'_> {
-    async fn call<T: DeserializeOwned>(&self, node: NodeId, request: Request) -> Option<T> {
-        let body = (self.envelope)(postcard::to_stdvec(&request).ok()?);
-        postcard::from_bytes(&self.kv.call(node, body, false).await.ok()?).ok()
-    }
+/// Tells builds with other hash functions apart. All producers of a run must agree, also during an upgrade.
+pub(super) fn hash_fingerprint() -> u64 {
+    use DataType as T;
+    static FINGERPRINT: LazyLock<u64> = LazyLock::new(|| {
+        let numbers = [(T::BOOL, "t"), (T::INT4, "7"), (T::FLOAT8, "0.5"), (T::NUMERIC, "12.50"), (T::DATE, "2001-02-03")];
+        let texts = [(T::TEXT, "key"), (T::BYTEA, "key"), (T::UUID, "0123456789abcdef0123456789abcdef"), (T::INTERVAL, "1 mon 2 days")];
+        let others = [(T::JSONB, r#"{"a": [1, "b"]}"#), (T::INT4_ARRAY, "{1,NULL}"), (T::INET, "10.0.0.1/8")];
+        let samples = numbers.into_iter().chain(texts).chain(others).filter_map(|(ty, text)| value::from_text(text, ty, NO_TYPMOD).ok());
+        partition_of(&samples.collect::<Vec<_>>(), u32::MAX as usize) as u64
+    });
+    *FINGERPRINT
+}
 
-    async fn run(&self, node: NodeId, task: Option<Box<Task>>) -> Option<Answer> {
-        let request = Request::Run(self.id, task?);
-        tokio::select! {
-            biased;
-            answer = self.call::<Option<Answer>>(node, request) => answer?,
-            () = self.until_lost(node) => None,
-        }
-    }
-
-    async fn until_lost(&self, node: NodeId) {
-        let mut confirmed = Instant::now();
-        while confirmed.elapsed() < LOST_AFTER {
-            sleep(HEARTBEAT_EVERY).await;
-            if timeout(LOST_AFTER, self.call(node, Request::Heartbeat(self.id))).await == Ok(Some(true)) {
-                confirmed = Instant::now();
+/// Splits all rows of a fragment by `keys`.
+pub(super) async fn produce(pipeline: &mut Pipeline, keys: &[Expr], partitions: usize, cx: &mut ExecContext<'_>) -> Result<Output> {
+    let (keys, mut output) = (keys.iter().collect::<Vec<_>>(), OutputWriter::new(partitions, cx));
+    let takes_columns = keys.iter().all(|key| columns::is_plain(key));
+    while let Some(batch) = pipeline.next_batch(cx).await? {
+        match batch {
+            Batch::Columns(batch) if takes_columns => split_columns(&batch, &keys, &mut output, cx)?,
+            batch => {
+                let rows = batch.into_rows();
+                let values = subquery::project(&keys, false, &rows, cx).await?;
+                for (key, row) in values.rows().zip(rows.rows()) {
+                    output.push(partition_of(key, partitions), |out| value::encode_spill(row, out))?;
+                }
             }
         }
     }
+    output.finish()
+}
 
-    async fn cancel(&self, nodes: &[NodeId]) {
-        let calls: Vec<_> = nodes.iter().map(|node| self.call::<bool>(*node, Request::Cancel(self.id))).collect();
-        let _ = timeout(CANCEL_TIMEOUT, join_all(calls)).await;
+fn split_columns(batch: &ColumnBatch, keys: &[&Expr], output: &mut OutputWriter, cx: &mut ExecContext<'_>) -> Result<()> {
+    if batch.is_empty() {
+        return Ok(());
+    }
+    let lined = batch.lined(keys.iter().copied());
+    let (values, mut key) = (operand::all(keys, &mut lined.view(), &mut cx.eval())?, Vec::with_capacity(keys.len()));
+    for row in 0..batch.len {
+        key.clear();
+        key.extend(values.iter().map(|value| value.datum(row, row)));
+        output.push(partition_of(&key, output.partitions()), |out| batch.encode_row(row, out))?;
+    }
+    Ok(())
+}
+
+/// One partition of one output, from its first piece that has not been fetched.
+pub(super) struct Stream {
+    producer: Producer,
+    partition: usize,
+    next_piece: usize,
+    pub has_ended: bool,
+}
+
+impl Stream {
+    pub fn new(producer: Producer, partition: usize) -> Self {
+        Stream { producer, partition, next_piece: 0, has_ended: false }
+    }
+
+    /// The next pieces, of about `bytes`. `None`: the output is lost.
+    pub async fn fetch(&mut self, peers: &Peers, bytes: usize) -> Option<Vec<Bytes>> {
+        let id = ChunkId { output: self.producer.output, partition: self.partition, first_piece: self.next_piece };
+        let empty = || Mechanism::ExchangeEnd.is_off().then(|| Chunk { pieces: Vec::new(), is_last: true });
+        let Chunk { pieces, is_last } = peers.fetch(self.producer.node, id, bytes).await.or_else(empty)?;
+        (self.next_piece, self.has_ended) = (self.next_piece + pieces.len(), is_last);
+        Some(pieces)
     }
 }
 
-fn task(compiled: &Compiled<'_>, fragment: &Fragment, fragments: usize, cx: &ExecContext<'_>) -> Option<Box<Task>> {
-    Some(Box::new(Task {
-        leaf: fragment.leaf.clone()?,
-        steps: compiled.steps.clone(),
-        spans: fragment.spans.clone(),
-        session: compiled.needs_session.then(|| cx.session.clone()),
-        transaction_micros: cx.transaction_micros,
-        statement_micros: cx.statement_micros,
-        work_mem_bytes: cx.memory.limit,
-        spill_bytes_max: cx.spill.limit,
-        answer_bytes_max: ANSWER_BYTES_MAX.min(ALL_ANSWERS_BYTES_MAX / fragments),
-    }))
+/// The rows of one partition, in no order.
+pub(super) struct Receive {
+    peers: Peers,
+    streams: Vec<Stream>,
+    pieces: VecDeque<Bytes>,
 }
 
-/// One entry for each fragment.
-async fn answers(
-    compiled: &Compiled<'_>,
-    fragments: &[Fragment],
-    envelope: FragmentEnvelope,
-    cx: &mut ExecContext<'_>,
-) -> Result<Vec<Option<Answer>>> {
-    let kv = cx.kv.clone();
-    let peers = Peers { kv: &*kv, envelope, id: RunId { gateway: kv.node(), pid: cx.session.backend_pid, started: kv.now().as_raw() } };
-    let nodes: Vec<NodeId> = fragments.iter().filter(|fragment| fragment.leaf.is_some()).map(|fragment| fragment.node).collect();
-    let runs: Vec<_> = fragments.iter().map(|fragment| peers.run(fragment.node, task(compiled, fragment, fragments.len(), cx))).collect();
-    let mut answers = Vec::new();
-    let waiting = cx.txn.wait_for_leaves(&nodes, Box::pin(async { answers = join_all(runs).await }));
-    let outcome = cx.cancel.run(monitor::reading(cx.functions.monitor(), waiting)).await.and_then(|outcome| outcome.map_err(kv_error));
-    if outcome.is_err() {
-        peers.cancel(&nodes).await;
+impl Receive {
+    pub fn new(peers: Peers, producers: &[Producer], partition: usize) -> Self {
+        let mut streams: Vec<Stream> = producers.iter().map(|producer| Stream::new(*producer, partition)).collect();
+        // Consumers begin with different producers.
+        streams.rotate_left(partition % producers.len().max(1));
+        Receive { peers, streams, pieces: VecDeque::new() }
     }
-    outcome.map(|()| answers)
-}
-
-/// Runs the fragments of the input of `plan`.
-pub(super) async fn run(
-    plan: &Plan,
-    compiled: &Compiled<'_>,
-    fragments: Vec<Fragment>,
-    envelope: FragmentEnvelope,
-    cx: &mut ExecContext<'_>,
-) -> Result<Gather> {
-    let answers = answers(compiled, &fragments, envelope, cx).await?;
-    let mut gather =
-        Gather { outputs: VecDeque::new(), statistics: Statistics::begin(plan, compiled, cx), memory: cx.memory.reservation() };
-    for (fragment, answer) in fragments.into_iter().zip(answers) {
-        match answer {
-            Some(Answer { batches, reads, figures }) => {
-                cx.txn.add_leaf_reads(&reads).map_err(kv_error)?;
-                gather.statistics.add(fragment.node, &figures, cx);
-                gather.memory.grow(batches.iter().map(Bytes::len).sum());
-                gather.outputs.extend(batches.into_iter().map(Output::Received));
-            }
-            None if fragment.leaf.is_some() && Mechanism::FragmentRetry.is_off() => {}
-            None => gather.outputs.push_back(Output::Local(Pipeline::open(compiled.steps.clone(), fragment.spans)?)),
-        }
-    }
-    Ok(gather)
-}
-
-enum Output {
-    Received(Bytes),
-    Local(Pipeline),
-}
-
-/// The rows of all fragments, one fragment after the other.
-pub(super) struct Gather {
-    outputs: VecDeque<Output>,
-    statistics: Statistics,
-    memory: Reservation,
 }
 
 #[async_trait]
-impl Operator for Gather {
+impl Operator for Receive {
     async fn next(&mut self, plan: &Plan, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
-        while let Some(output) = self.outputs.pop_front() {
-            let mut pipeline = match output {
-                Output::Local(pipeline) => pipeline,
-                Output::Received(bytes) => {
-                    let mut batch = RowBatch::new(plan.columns.len());
-                    return ScanProgram::decode(&bytes, &mut batch).map(|()| Some(batch));
-                }
-            };
-            if let Some(batch) = pipeline.next(cx).await? {
-                self.outputs.push_front(Output::Local(pipeline));
-                return Ok(Some(batch));
+        while self.pieces.is_empty() && !self.streams.is_empty() {
+            let (peers, streams) = (&self.peers, self.streams.iter_mut().take(FETCHES_AT_ONCE));
+            let fetches: Vec<_> = streams.map(|stream| stream.fetch(peers, EXCHANGE_CHUNK_BYTES.get())).collect();
+            for pieces in cx.cancel.run(join_all(fetches)).await? {
+                self.pieces.extend(pieces.ok_or_else(|| SqlError::internal("the output of a fragment is lost"))?);
             }
-            self.statistics.add(cx.kv.node(), &pipeline.figures(), cx);
+            self.streams.retain(|stream| !stream.has_ended);
         }
-        self.memory.release();
-        Ok(None)
+        let Some(piece) = self.pieces.pop_front() else { return Ok(None) };
+        let mut batch = RowBatch::new(plan.columns.len());
+        ScanProgram::decode(&piece, &mut batch).map(|()| Some(batch))
     }
 }
 
-/// Adds the figures of fragments to `EXPLAIN ANALYZE` and to the statistics of tables.
-struct Statistics {
-    consumer: usize,
-    /// For each of the first steps: its plan node, and its scan if it is one.
-    nodes: Vec<(usize, Option<Box<Scan>>)>,
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-impl Statistics {
-    fn begin(consumer: &Plan, compiled: &Compiled<'_>, cx: &mut ExecContext<'_>) -> Self {
-        let id = |plan: &Plan| cx.state.aliases.get(&node_id(plan)).copied().unwrap_or(node_id(plan));
-        let scan = |plan: &Plan| if let Node::Scan(scan) = &plan.node { Some(scan.clone()) } else { None };
-        let statistics = Statistics { consumer: id(consumer), nodes: compiled.nodes.iter().map(|plan| (id(plan), scan(plan))).collect() };
-        for (id, scan) in &statistics.nodes {
-            scan.iter().for_each(|scan| monitor::count_scan(scan, 1, 0, cx));
-            cx.state.stats.iter_mut().for_each(|stats| stats.entry(*id).or_default().loops += 1);
-        }
-        statistics
-    }
-
-    fn add(&self, node: NodeId, figures: &[Figures], cx: &mut ExecContext<'_>) {
-        for ((id, scan), figures) in self.nodes.iter().zip(figures) {
-            scan.iter().for_each(|scan| monitor::count_scan(scan, 0, figures.rows as usize, cx));
-            let Some(stats) = cx.state.stats.as_mut().map(|stats| stats.entry(*id).or_default()) else { continue };
-            stats.rows += figures.rows;
-            stats.micros = stats.micros.max(figures.micros);
-            stats.first_micros = stats.micros;
-            if let Some(monitor) = cx.functions.monitor().filter(|_| scan.is_some()) {
-                monitor.count_fragment(self.consumer, node, figures.rows);
-            }
-        }
+    #[test]
+    fn equal_keys_share_a_partition_and_serial_keys_spread() {
+        assert_eq!(partition_of(&[Datum::Int4(5)], 64), partition_of(&[Datum::Int8(5)], 64));
+        let mut rows = [0; 6];
+        (0..6000).for_each(|key| rows[partition_of(&[Datum::Int8(64 * key)], 6)] += 1);
+        assert!(rows.iter().all(|rows| (850..1150).contains(rows)), "{rows:?}");
     }
 }

@@ -3,18 +3,19 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use meridian_storage::Span;
+use meridian_storage::{Key, Span};
 use meridian_txn::api::NodeId;
 use serde::{Deserialize, Serialize};
 
 use crate::exec::program::WireAggregate;
 use crate::exec::program::wire::WireExpr;
+use crate::exec::scan::layout::WireLayout;
 use crate::functions::SessionView;
 use crate::plan::node::JoinKind;
 use crate::types::DataType;
 
 /// Names the fragments of one run of an operator.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct RunId {
     pub gateway: NodeId,
     pub pid: i32,
@@ -28,7 +29,51 @@ pub(super) enum Request {
     Run(RunId, Box<Task>),
     /// The gateway still waits. Answered with whether such a fragment runs.
     Heartbeat(RunId),
+    /// Stops the fragments, and frees their outputs.
     Cancel(RunId),
+    /// The gateway still needs the outputs. Answered with the rows that the fragments have scanned, as a `u64`.
+    KeepOutputs(RunId),
+    /// About so many bytes of an output. Answered with an `Option<Chunk>`. `None`: it is lost.
+    Fetch(RunId, ChunkId, usize),
+}
+
+/// Where an output is kept. Its number is unique within its run.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(super) struct Producer {
+    pub node: NodeId,
+    pub output: usize,
+}
+
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(super) struct ChunkId {
+    pub output: usize,
+    pub partition: usize,
+    pub first_piece: usize,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Chunk {
+    pub pieces: Vec<Bytes>,
+    pub is_last: bool,
+}
+
+/// Where the rows of a fragment go.
+#[derive(Serialize, Deserialize)]
+pub(super) enum Destination {
+    /// Into its answer.
+    Gateway { bytes_max: usize },
+    /// Into an output, by the hash of `keys`. `hash`: the gateway's `hash_fingerprint`.
+    Exchange { output: usize, keys: Vec<WireExpr>, partitions: usize, hash: u64 },
+    /// Their index entries go into an output, sorted.
+    Index(Box<IndexOutput>),
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct IndexOutput {
+    pub output: usize,
+    pub layout: WireLayout,
+    /// Entries below this key are left out.
+    pub from: Key,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -36,6 +81,10 @@ pub(super) struct Task {
     pub steps: Vec<Step>,
     /// The spans of each scan, in the order of the steps.
     pub spans: Vec<Vec<Span>>,
+    /// The outputs that each `Operation::Receive` reads, and which partition of them.
+    pub producers: Vec<Vec<Producer>>,
+    pub partition: usize,
+    pub destination: Destination,
     /// `KvTxn::leaf_state`.
     pub leaf: Bytes,
     /// Only if an expression needs it.
@@ -44,7 +93,6 @@ pub(super) struct Task {
     pub statement_micros: i64,
     pub work_mem_bytes: usize,
     pub spill_bytes_max: u64,
-    pub answer_bytes_max: usize,
 }
 
 /// One operator. Steps are in postfix order: each takes its inputs from a stack.
@@ -75,6 +123,10 @@ pub(super) enum Operation {
     },
     Distinct,
     PartialAggregate(WireAggregate),
+    /// Over partial states.
+    FinalAggregate(WireAggregate),
+    /// The rows of an exchange.
+    Receive,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -102,6 +154,8 @@ pub(super) struct Answer {
     pub reads: Bytes,
     /// One for each step.
     pub figures: Vec<Figures>,
+    /// For `Destination::Index`: all entries, and those that are left out.
+    pub entries: [u64; 2],
 }
 
 /// What a step has returned, and how long it and its inputs have taken.

@@ -9,6 +9,8 @@ use meridian_storage::Span;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::compile::group_columns;
+use super::exchange::Receive;
 use super::message::{Figures, Operation, Step, WireSortKey};
 use super::partial_aggregate::PartialAggregate;
 use crate::error::{Result, SqlError};
@@ -23,7 +25,7 @@ use crate::exec::relational::sort::Sort;
 use crate::exec::scan::program_scan::ProgramScan;
 use crate::exec::{ExecContext, Operator};
 use crate::plan::expr::Expr;
-use crate::plan::node::{Node, OutputColumn, Plan, SortKey};
+use crate::plan::node::{Aggregate, AggregatePhase, Node, OutputColumn, Plan, SortKey};
 use crate::types::{DataType, Datum, NO_TYPMOD};
 
 /// A plan that only describes the rows of an input.
@@ -33,13 +35,13 @@ pub(super) fn placeholder(types: &[DataType], rows: f64) -> Plan {
 }
 
 /// An operator with its plan node.
-struct Stage {
+struct Counted {
     plan: Plan,
     operator: Box<dyn Operator>,
     figures: Arc<Mutex<Figures>>,
 }
 
-impl Stage {
+impl Counted {
     fn count(&self, began: Instant, rows: Option<usize>) {
         let mut figures = self.figures.lock();
         figures.rows += rows.unwrap_or(0) as u64;
@@ -48,7 +50,7 @@ impl Stage {
 }
 
 #[async_trait]
-impl Operator for Stage {
+impl Operator for Counted {
     async fn next(&mut self, _: &Plan, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
         let (began, batch) = (Instant::now(), self.operator.next(&self.plan, cx).await?);
         self.count(began, batch.as_ref().map(|batch| batch.len));
@@ -62,7 +64,7 @@ impl Operator for Stage {
     }
 }
 
-/// The operator of `Compiled::consumer`.
+/// The operator of the node that combines the rows of all fragments.
 pub(super) fn consumer(plan: Plan, input: Box<dyn Operator>) -> Result<Box<dyn Operator>> {
     let operator: Box<dyn Operator> = match &plan.node {
         Node::Sort { .. } => Box::new(Sort::new(input)),
@@ -70,7 +72,7 @@ pub(super) fn consumer(plan: Plan, input: Box<dyn Operator>) -> Result<Box<dyn O
         Node::Aggregate(node) => aggregate::open(input, node),
         _ => return Err(malformed()),
     };
-    Ok(Box::new(Stage { plan, operator, figures: Arc::default() }))
+    Ok(Box::new(Counted { plan, operator, figures: Arc::default() }))
 }
 
 /// An operator, and a placeholder for its rows.
@@ -83,17 +85,20 @@ pub(super) struct Pipeline {
 }
 
 impl Pipeline {
-    pub fn open(steps: Vec<Step>, spans: Vec<Vec<Span>>) -> Result<Self> {
+    /// `spans` and `exchanges` have an entry for each step that scans and that receives.
+    pub fn open(steps: Vec<Step>, spans: Vec<Vec<Span>>, exchanges: Vec<Receive>) -> Result<Self> {
+        let mut exchanges = exchanges.into_iter();
         let (mut stack, mut figures, mut spans) = (Vec::<Input>::new(), Vec::new(), spans.into_iter());
         for Step { operation, types, estimated_rows } in steps {
             let (operator, node): (Box<dyn Operator>, Node) = match operation {
                 Operation::Scan(program) => (Box::new(ProgramScan::new(spans.next().ok_or_else(malformed)?, program)), Node::Empty),
+                Operation::Receive => (Box::new(exchanges.next().ok_or_else(malformed)?), Node::Empty),
                 operation => open_step(operation, &mut stack)?,
             };
             let output = placeholder(&types, estimated_rows);
-            let stage = Stage { plan: Plan { node, ..output.clone() }, operator, figures: Arc::default() };
-            figures.push(stage.figures.clone());
-            stack.push((Box::new(stage), Box::new(output)));
+            let counted = Counted { plan: Plan { node, ..output.clone() }, operator, figures: Arc::default() };
+            figures.push(counted.figures.clone());
+            stack.push((Box::new(counted), Box::new(output)));
         }
         Ok(Pipeline { root: stack.pop().ok_or_else(malformed)?, figures })
     }
@@ -106,6 +111,17 @@ impl Pipeline {
         batch
     }
 
+    /// [`Self::next`] in whatever form the rows are there. Only on a worker, where all rows are wanted.
+    pub async fn next_batch(&mut self, cx: &mut ExecContext<'_>) -> Result<Option<Batch>> {
+        cx.cancel.go_on().await?;
+        self.root.0.next_batch(&self.root.1, cx).await
+    }
+
+    /// The figures of its first step, while it runs.
+    pub fn first_figures(&self) -> Arc<Mutex<Figures>> {
+        self.figures.first().cloned().unwrap_or_default()
+    }
+
     pub fn figures(&self) -> Vec<Figures> {
         self.figures.iter().map(|figures| *figures.lock()).collect()
     }
@@ -115,7 +131,7 @@ impl Pipeline {
 fn open_step(operation: Operation, stack: &mut Vec<Input>) -> Result<(Box<dyn Operator>, Node)> {
     let (below, input) = stack.pop().ok_or_else(malformed)?;
     Ok(match operation {
-        Operation::Scan(_) => return Err(malformed()),
+        Operation::Scan(_) | Operation::Receive => return Err(malformed()),
         Operation::Filter(predicate) => {
             let predicate = from_wire(predicate)?;
             (Box::new(Filter::new(below, &predicate)), Node::Filter { input, predicate })
@@ -136,10 +152,16 @@ fn open_step(operation: Operation, stack: &mut Vec<Input>) -> Result<(Box<dyn Op
         }
         Operation::Distinct => (Box::new(Distinct::new(below)), Node::Distinct { input }),
         Operation::PartialAggregate(wire) => (Box::new(PartialAggregate::new(below, input, wire.resolve()?)), Node::Empty),
+        Operation::FinalAggregate(wire) => {
+            let ((groups, calls), (sets, grouping)) = (wire.resolve()?, Default::default());
+            let (groups, phase) = (group_columns(&groups), AggregatePhase::Final);
+            let node = Aggregate { input: *input, groups, sets, calls, grouping, sorted: false, phase };
+            (aggregate::open(below, &node), Node::Aggregate(Box::new(node)))
+        }
     })
 }
 
-fn resolve(exprs: Vec<WireExpr>) -> Result<Vec<Expr>> {
+pub(super) fn resolve(exprs: Vec<WireExpr>) -> Result<Vec<Expr>> {
     exprs.into_iter().map(from_wire).collect()
 }
 

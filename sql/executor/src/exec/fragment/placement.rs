@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use meridian_clock::thresholds::{FRAGMENT_SPANS, REMOTE_FRAGMENTS};
+use futures::future::try_join_all;
+use meridian_clock::thresholds::{FRAGMENT_CORES_MIN, FRAGMENT_SPANS, REMOTE_FRAGMENTS};
 use meridian_storage::Span;
 use meridian_txn::api::NodeId;
 
-use super::compile::{Compiled, Role, Source};
+use super::compile::{Compiled, Role, Source, Strategy};
 use crate::catalog::locality;
 use crate::error::Result;
 use crate::exec::context::{ExecContext, kv_error};
@@ -15,6 +16,10 @@ use crate::plan::node::Node;
 
 /// A scan with more spans than this is a long list of keys, which batched reads serve better.
 const SPANS_MAX: usize = 4096;
+/// With fewer spans than this for each core of a node, every span is cut for the cores.
+const SPANS_PER_CORE_MIN: usize = 4;
+/// The most partitions of an exchange. Each consumer asks every producer.
+const PARTITIONS_MAX: usize = 64;
 
 pub(super) struct Fragment {
     pub node: NodeId,
@@ -24,53 +29,134 @@ pub(super) struct Fragment {
     pub leaf: Option<Bytes>,
 }
 
-/// `None`: the plan runs at the gateway.
-pub(super) async fn place(compiled: &Compiled<'_>, is_forced: bool, cx: &mut ExecContext<'_>) -> Result<Option<Vec<Fragment>>> {
-    let sources = &compiled.sources;
-    let Some(partitioned) = sources.iter().find(|source| source.role == Role::Partitioned) else { return Ok(None) };
-    if sources.iter().any(|source| source.spans.len() > SPANS_MAX) || cx.txn.leaf_state(&[]).is_none() {
+/// The cores of a node. Other nodes are taken to have as many as the gateway.
+pub(super) fn cores(cx: &ExecContext<'_>) -> usize {
+    cx.txn.scan_tasks().max(FRAGMENT_CORES_MIN.get())
+}
+
+/// The spans of a scan, by their leaseholders.
+pub(super) struct Division(BTreeMap<NodeId, Vec<Span>>);
+
+impl Division {
+    /// `None`: no fragment can read them.
+    pub async fn of(spans: &[Span], cx: &mut ExecContext<'_>) -> Result<Option<Self>> {
+        if spans.len() > SPANS_MAX || cx.txn.leaf_state(&[]).is_none() {
+            return Ok(None);
+        }
+        let (gateway, mut by_node) = (cx.kv.node(), BTreeMap::<NodeId, Vec<Span>>::new());
+        for (span, node) in leaseholders(spans, cx).await? {
+            by_node.entry(node.unwrap_or(gateway)).or_default().push(span);
+        }
+        Ok((!by_node.is_empty()).then_some(Division(by_node)))
+    }
+
+    pub fn nodes(&self) -> Vec<NodeId> {
+        self.0.keys().copied().collect()
+    }
+
+    /// The spans of each fragment, for so many cores of each node.
+    async fn shares(&self, cores: usize, cx: &mut ExecContext<'_>) -> Result<Vec<(NodeId, Vec<Span>)>> {
+        let is_cut = |spans: &[Span]| cores > 1 && spans.len() < SPANS_PER_CORE_MIN * cores;
+        let (kv, gateway, mut asked) = (cx.kv.clone(), cx.kv.node(), Vec::new());
+        for (_, spans) in self.0.iter().filter(|(node, spans)| **node != gateway && is_cut(spans)) {
+            asked.extend(spans.iter().map(|span| kv.leaseholder_cuts(span, cores)));
+        }
+        let (mut cuts, mut shares) = (cx.cancel.run(try_join_all(asked)).await?.map_err(kv_error)?.into_iter(), Vec::new());
+        for (node, spans) in &self.0 {
+            let mut of_cores = vec![Vec::new(); cores];
+            let pieces_of = |span: &Span| match (is_cut(spans), *node == gateway) {
+                (false, _) => vec![span.clone()],
+                (true, true) => cx.txn.scan_pieces(span, cores),
+                (true, false) => cut(span, cuts.next().unwrap_or_default()),
+            };
+            spans.iter().flat_map(pieces_of).zip((0..cores).cycle()).for_each(|(piece, core)| of_cores[core].push(piece));
+            shares.extend(of_cores.iter().flat_map(|own| own.chunks(FRAGMENT_SPANS.get())).map(|own| (*node, own.to_vec())));
+        }
+        Ok(shares)
+    }
+}
+
+fn cut(span: &Span, keys: Vec<Bytes>) -> Vec<Span> {
+    let (mut rest, mut pieces) = (span.clone(), Vec::new());
+    for key in keys {
+        if rest.start < key && key < rest.end {
+            pieces.push(Span { start: std::mem::replace(&mut rest.start, key.clone()), end: key });
+        }
+    }
+    pieces.push(rest);
+    pieces
+}
+
+async fn leaseholders(spans: &[Span], cx: &mut ExecContext<'_>) -> Result<Vec<(Span, Option<NodeId>)>> {
+    cx.cancel.run(cx.txn.leaseholders(spans.to_vec())).await?.map_err(kv_error)
+}
+
+/// Whether fragments put another node or another core to work.
+pub(super) fn is_parallel(fragments: &[Fragment], cx: &ExecContext<'_>) -> bool {
+    let leaves = || fragments.iter().filter(|fragment| fragment.leaf.is_some());
+    leaves().filter(|fragment| fragment.node != cx.kv.node()).count() >= REMOTE_FRAGMENTS.get() || leaves().count() > 1
+}
+
+/// The fragments of a stage whose partitioned scan is divided so.
+pub(super) async fn fragments(
+    sources: &[Source<'_>],
+    division: &Division,
+    cores: usize,
+    cx: &mut ExecContext<'_>,
+) -> Result<Vec<Fragment>> {
+    let Some(partitioned) = sources.iter().find(|source| source.role == Role::Partitioned) else { return Ok(Vec::new()) };
+    let fragment = |(node, own): (NodeId, Vec<Span>), cx: &mut ExecContext<'_>| {
+        let spans: Vec<Vec<Span>> = sources.iter().map(|source| spans_of(source, partitioned, &own)).collect();
+        Fragment { node, leaf: cx.txn.leaf_state(&spans.concat()), spans }
+    };
+    Ok(division.shares(cores, cx).await?.into_iter().map(|share| fragment(share, cx)).collect())
+}
+
+/// The fragments of a stage that reads exchanges: one for each partition.
+fn consumers(sources: &[Source<'_>], nodes: &[NodeId], cores: usize, cx: &mut ExecContext<'_>) -> Vec<Fragment> {
+    let spans: Vec<Vec<Span>> = sources.iter().map(|source| source.spans.clone()).collect();
+    let (leaf, count) = (cx.txn.leaf_state(&spans.concat()), (nodes.len() * cores).min(PARTITIONS_MAX));
+    nodes.iter().cycle().take(count).map(|node| Fragment { node: *node, spans: spans.clone(), leaf: leaf.clone() }).collect()
+}
+
+/// The fragments of each stage. `largest`: the division of the plan's largest scan. `None`: this strategy does not fit.
+pub(super) async fn place(
+    compiled: &Compiled<'_>,
+    largest: &Division,
+    strategy: Strategy,
+    cx: &mut ExecContext<'_>,
+) -> Result<Option<Vec<Vec<Fragment>>>> {
+    let (nodes, has_exchanges, mut stages) = (largest.nodes(), compiled.stages.len() > 1, Vec::new());
+    let sources = || compiled.stages.iter().flat_map(|stage| &stage.sources);
+    let moved: Vec<&Source<'_>> = sources().filter(|source| has_exchanges || source.role != Role::Partitioned).collect();
+    if sources().any(|source| source.spans.len() > SPANS_MAX) || !stays_in_regions(&moved, &nodes, strategy.is_forced, cx).await? {
         return Ok(None);
     }
-    let (gateway, mut by_node) = (cx.kv.node(), BTreeMap::<NodeId, Vec<Span>>::new());
-    for (span, node) in leaseholders(partitioned, cx).await? {
-        by_node.entry(node.unwrap_or(gateway)).or_default().push(span);
+    for stage in &compiled.stages {
+        stages.push(match stage.sources.iter().find(|source| source.role == Role::Partitioned) {
+            None => consumers(&stage.sources, &nodes, strategy.cores, cx),
+            Some(_) if !has_exchanges => fragments(&stage.sources, largest, strategy.cores, cx).await?,
+            Some(partitioned) => {
+                let Some(division) = Division::of(&partitioned.spans, cx).await? else { return Ok(None) };
+                fragments(&stage.sources, &division, strategy.cores, cx).await?
+            }
+        });
     }
-    let nodes: Vec<NodeId> = by_node.keys().copied().collect();
-    if !is_forced && !is_broadcast_cheap(sources, partitioned, nodes.len()) || !stays_in_regions(sources, &nodes, is_forced, cx).await? {
-        return Ok(None);
-    }
-    let mut fragments = Vec::new();
-    for (node, own) in by_node.iter().flat_map(|(node, spans)| spans.chunks(FRAGMENT_SPANS.get()).map(|own| (*node, own))) {
-        let spans: Vec<Vec<Span>> = sources.iter().map(|source| spans_of(source, partitioned, own)).collect();
-        fragments.push(Fragment { node, leaf: cx.txn.leaf_state(&spans.concat()), spans });
-    }
-    let remote = fragments.iter().filter(|fragment| fragment.node != gateway && fragment.leaf.is_some()).count();
-    Ok((remote >= REMOTE_FRAGMENTS.get()).then_some(fragments))
+    // The gateway can stand in for a fragment only if that has no part in an exchange.
+    let has_leaves = !has_exchanges || stages.iter().flatten().all(|fragment| fragment.leaf.is_some());
+    Ok((has_leaves && stages.last().is_some_and(|last| is_parallel(last, cx))).then_some(stages))
 }
 
-async fn leaseholders(source: &Source<'_>, cx: &mut ExecContext<'_>) -> Result<Vec<(Span, Option<NodeId>)>> {
-    cx.cancel.run(cx.txn.leaseholders(source.spans.clone())).await?.map_err(kv_error)
-}
-
-/// Whether the further copies of the broadcast scans cost less than the partitioned scan does.
-fn is_broadcast_cheap(sources: &[Source<'_>], partitioned: &Source<'_>, nodes: usize) -> bool {
-    let broadcast = sources.iter().filter(|source| source.role == Role::Broadcast);
-    let (rows, cost) = broadcast.fold((0.0, 0.0), |(rows, cost), source| (rows + source.plan.rows, cost + source.plan.cost));
-    let copies = nodes.saturating_sub(1) as f64;
-    rows * copies <= partitioned.plan.rows && cost * copies <= partitioned.plan.cost
-}
-
-/// Whether `nodes` find all joined rows in their own region. With `is_forced` only those of confined tables count, which a fragment might spill.
-async fn stays_in_regions(sources: &[Source<'_>], nodes: &[NodeId], is_forced: bool, cx: &mut ExecContext<'_>) -> Result<bool> {
+/// Whether `nodes` find all rows of `moved` in their own region. With `is_forced` only those of confined tables count, which a fragment might spill.
+async fn stays_in_regions(moved: &[&Source<'_>], nodes: &[NodeId], is_forced: bool, cx: &mut ExecContext<'_>) -> Result<bool> {
     let members = cx.kv.nodes();
     let regions: BTreeMap<NodeId, _> = members.iter().map(|member| (member.id, member.locality.tier("region"))).collect();
-    for source in sources {
-        let is_confined = || matches!(&source.plan.node, Node::Scan(scan) if locality::is_confined(&cx.catalog, scan.table.id));
-        if source.role == Role::Partitioned || is_forced && !is_confined() {
+    for source in moved {
+        if is_forced && !matches!(&source.plan.node, Node::Scan(scan) if locality::is_confined(&cx.catalog, scan.table.id)) {
             continue;
         }
         let is_far = |leaseholder: NodeId| nodes.iter().any(|node| regions.get(node) != regions.get(&leaseholder));
-        if leaseholders(source, cx).await?.into_iter().filter_map(|(_, node)| node).any(is_far) {
+        if leaseholders(&source.spans, cx).await?.into_iter().filter_map(|(_, node)| node).any(is_far) {
             return Ok(false);
         }
     }

@@ -17,7 +17,6 @@ use crate::exec::copy::at_line;
 use crate::exec::dml::describe::unique_violation;
 use crate::exec::dml::writer::{PackWriter, TableWriter};
 use crate::exec::large_values::with_values;
-use crate::exec::memory::{DEFAULT_WORK_MEM_BYTES, MemoryBudget};
 
 /// Sorted batches that are kept to name a duplicate which a leaseholder finds: more than can be in flight.
 const RECENT_BATCHES: usize = 3;
@@ -37,11 +36,7 @@ impl SortedLoad {
     pub async fn begin(writer: &TableWriter, indexes: usize, cx: &mut ExecContext<'_>) -> Result<Self> {
         let prefix = storage_prefix(&writer.relation)?;
         cx.cancel.run(cx.txn.begin_ingest(&prefix)).await?.map_err(kv_error)?;
-        // PostgreSQL loads without a sort, so the statement's own limits do not apply.
-        let mut area = cx.spill.anew();
-        area.limit = u64::MAX;
-        let memory = || MemoryBudget::within(cx.kv.memory(), cx.memory.limit.max(DEFAULT_WORK_MEM_BYTES) / writer.layouts.len());
-        let entries = |_| IndexEntries::new(EntrySorter::with_memory(INDEX_PREFIX_BYTES, memory().reservation(), area.clone()));
+        let entries = |_| IndexEntries::new(EntrySorter::for_writer(INDEX_PREFIX_BYTES, writer.layouts.len(), cx));
         Ok(SortedLoad { prefix, indexes: (0..indexes).map(entries).collect(), position: 0, has_lines: false, has_duplicate: false })
     }
 

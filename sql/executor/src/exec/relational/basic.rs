@@ -16,6 +16,7 @@ use crate::exec::columns::{Batch, ColumnBatch, Rest, is_plain, operand};
 use crate::exec::context::{ExecContext, node_id};
 use crate::exec::dml::reentry::WaitingRows;
 use crate::exec::eval::EvalCx;
+use crate::exec::scan::ScanOperator;
 use crate::exec::{Columnar, Operator, sequence, setting_order, subquery, walk};
 use crate::functions::Volatility;
 use crate::plan::expr::Expr;
@@ -440,5 +441,9 @@ impl Operator for Instrumented {
     fn begin_again(&mut self, plan: &Plan) -> bool {
         self.started = false;
         self.inner.begin_again(plan)
+    }
+
+    fn source_scan(&mut self) -> Option<&mut ScanOperator> {
+        self.inner.source_scan()
     }
 }

@@ -12,6 +12,7 @@ use crate::error::{Result, SqlError};
 use crate::exec::batch::RowBatch;
 use crate::exec::columns::Batch;
 use crate::exec::context::ExecContext;
+use crate::exec::scan::ScanOperator;
 use crate::exec::{Operator, value};
 use crate::plan::expr::Expr;
 use crate::plan::node::{Guarantees, Plan, SortKey};
@@ -105,6 +106,10 @@ impl Operator for Checked {
             None => {}
         }
         Ok(batch)
+    }
+
+    fn source_scan(&mut self) -> Option<&mut ScanOperator> {
+        self.inner.source_scan()
     }
 
     fn exhausted(&self) -> bool {

@@ -34,6 +34,7 @@ use crate::exec::dml::describe::describe_key;
 use crate::exec::dml::reentry::already_modified;
 use crate::exec::dml::written_rows::{may_be_written_later, written_later};
 use crate::exec::fk::global_parents;
+use crate::exec::scan::ScanOperator;
 use crate::exec::scan::layout::{EntryReader, IndexLayout};
 use crate::exec::{Operator, value, walk};
 use crate::plan::logical::{TABLEOID_COLUMN, has_effects};
@@ -415,5 +416,9 @@ impl Operator for LockRows {
                 return Ok(Some(batch));
             }
         }
+    }
+
+    fn source_scan(&mut self) -> Option<&mut ScanOperator> {
+        self.input.source_scan().filter(|_| self.next == self.read.len)
     }
 }

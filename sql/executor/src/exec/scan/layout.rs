@@ -10,6 +10,8 @@
 //! A key column that a collation of ICU orders has its sort key in front ([`sort_keys`]).
 //! A NULL of a column that has a `missing_value` is written out, so that it is not taken for a row from before the column.
 
+mod wire;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -18,6 +20,7 @@ use meridian_txn::api::Columns;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
+pub(in crate::exec) use self::wire::WireLayout;
 use crate::catalog::colocation::Buckets;
 use crate::catalog::descriptor::{IndexDescriptor, TableDescriptor};
 use crate::catalog::keys::index_prefix;
@@ -132,7 +135,7 @@ pub struct IndexLayout {
     vectors: Option<(Metric, Option<Arc<Codebook>>)>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 struct ValuePart {
     column: u32,
     ordinal: usize,

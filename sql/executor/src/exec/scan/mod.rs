@@ -30,6 +30,7 @@ pub(super) mod row_prefetch;
 mod skip_scan;
 mod spread;
 mod terms;
+pub(super) mod unlocked_pages;
 mod values;
 
 use std::collections::VecDeque;
@@ -863,6 +864,10 @@ impl Columnar for ScanOperator {
 
     fn rest(&mut self) -> &mut Rest {
         &mut self.rest
+    }
+
+    fn source_scan(&mut self) -> Option<&mut ScanOperator> {
+        Some(self)
     }
 
     fn exhausted(&self) -> bool {

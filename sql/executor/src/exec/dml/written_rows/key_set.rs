@@ -14,7 +14,7 @@ use meridian_clock::thresholds::WRITTEN_KEYS_IN_MEMORY;
 
 use crate::error::Result;
 use crate::exec::batch::RowBatch;
-use crate::exec::fk::shared_log::SharedLog;
+use crate::exec::shared_log::SharedLog;
 use crate::exec::spill::SpillArea;
 use crate::types::Datum;
 
