@@ -72,6 +72,7 @@ fn a_load_of_new_storage_lays_no_intent_and_passes_no_memtable() -> Result<()> {
     let loads = [
         ("an empty table", "t", format!("INSERT INTO t {rows}")),
         ("a truncated table", "t", format!("BEGIN; TRUNCATE t; INSERT INTO t {rows}; COMMIT")),
+        ("READ COMMITTED", "t", format!("BEGIN ISOLATION LEVEL READ COMMITTED; TRUNCATE t; INSERT INTO t {rows}; COMMIT")),
         ("a rewrite", "t", "ALTER TABLE t ALTER n TYPE bigint".to_owned()),
         ("a new table", "u", format!("BEGIN; CREATE TABLE u {COLUMNS}; INSERT INTO u {rows}; COMMIT")),
     ];
@@ -122,4 +123,17 @@ fn a_published_table_streams_every_row_of_loads_and_bulk_changes() -> Result<()>
         ensure_streamed(operation, expected)?;
     }
     Ok(())
+}
+
+#[test]
+fn one_client_loads_an_empty_table_over_two_open_blocks() -> Result<()> {
+    let node = Node::start("two-blocks", port(858), "BULK_LOAD_ROWS,INGEST_LOAD_BYTES")?;
+    node.at.run(&format!("CREATE TABLE t {COLUMNS}"))?;
+    let mut clients = [Client::connect(node.at.0, USER, DATABASE)?, Client::connect(node.at.0, USER, DATABASE)?];
+    let load = |half: u64| format!("BEGIN; SET lock_timeout = '5s'; INSERT INTO t SELECT * FROM ({}) r WHERE id % 2 = {half}", rows(100));
+    for (at, sql) in [(0, load(0)), (1, load(1)), (0, "COMMIT".into()), (1, "COMMIT".into())] {
+        let answer = clients[at].simple(&sql)?;
+        ensure!(answer.error.is_none(), "{sql}: {:?}", answer.error);
+    }
+    node.written_by("t", 100, || Ok(())).map(drop)
 }

@@ -1,6 +1,7 @@
 //! Gives an empty table new storage in the middle of a large load, so that the rows can be ingested.
 //!
-//! The change is that of TRUNCATE, under an `EXCLUSIVE` lock. It is only an optimization: it waits for no lock, and moves no snapshot.
+//! The change is that of TRUNCATE, under an `EXCLUSIVE` lock. It is only an optimization: it waits for no lock, and moves no snapshot. It also serves
+//! a table that the transaction has created or truncated before a savepoint, such as that of each READ COMMITTED statement.
 
 use meridian_storage::Span;
 use meridian_storage::mvcc::Direction;
@@ -19,12 +20,10 @@ use crate::error::Result;
 
 impl Session {
     /// Whether the next statement may ask for new storage. A calling statement, a bound portal or a deferred check would go on using the old one.
-    /// In a block the lock would last for as long as the client likes, and could block that client's other connections.
     pub(super) fn may_replace_storage(&self) -> bool {
         let is_top_level =
             self.env.routines.depth == 0 && self.altered.is_none() && self.portals.values().all(|portal| portal.snapshot.is_none());
-        is_top_level
-            && self.txn.as_ref().is_some_and(|txn| !txn.explicit && txn.leased && txn.deferred.is_empty() && txn.view.rebuilt.is_empty())
+        is_top_level && self.txn.as_ref().is_some_and(|txn| txn.leased && txn.deferred.is_empty() && txn.view.rebuilt.is_empty())
     }
 
     /// Does nothing if another transaction uses the table, or has written it. The running statement must see no row there.
@@ -33,6 +32,13 @@ impl Session {
         let Some((relation, stored)) = catalog.relations.get(&table).and_then(|relation| Some((relation, relation.table()?))) else {
             return Ok(());
         };
+        let txn = self.transaction();
+        let published = txn.view.shared().and_then(|shared| shared.relations.get(&table)?.table());
+        let is_published = published.is_some_and(|published| published.storage_id == stored.storage_id);
+        // In a block a new lock would last for as long as the client likes, and could block that client's other connections.
+        if is_published && txn.explicit {
+            return Ok(());
+        }
         let storage = cancel.run(self.db.catalog.allocate_oid()).await??;
         let txn = self.transaction();
         let mut changes = txn.changes.clone().unwrap_or_else(|| CatalogChanges::new(&catalog));
@@ -49,8 +55,7 @@ impl Session {
             return Ok(());
         }
         let txn = self.transaction();
-        let published = txn.view.shared().and_then(|shared| shared.relations.get(&table)?.table());
-        if published.is_some_and(|published| published.storage_id == stored.storage_id) {
+        if is_published {
             txn.kv.delete(markers::of_load(table))?;
         }
         let snapshot = changes.flush(txn.kv.as_mut()).await?;
