@@ -240,27 +240,28 @@ mod controls_of_large_work {
 
     #[test]
     fn page_fence() {
-        assert_needs(Mechanism::PageFence, 1, scenario("bulk_writes", vec![Fault::Loss, Fault::Replay]), "in bulk_writes");
+        assert_needs(Mechanism::PageFence, 34, scenario("bulk_writes", vec![Fault::Loss, Fault::Replay]), "in bulk_writes");
     }
 
     #[test]
     fn ingested_reads() {
-        assert_needs(Mechanism::IngestedReads, 1, scenario("bulk_writes", Vec::new()), "load and read");
+        let overrides = Overrides { level: Some(Level::RepeatableRead), ..scenario("bulk_writes", Vec::new()) };
+        assert_needs(Mechanism::IngestedReads, 1, overrides, "load and read");
     }
 
     #[test]
     fn ingested_duplicates() {
-        assert_needs(Mechanism::IngestedDuplicates, 1, scenario("bulk_writes", Vec::new()), "load a duplicate");
+        assert_needs(Mechanism::IngestedDuplicates, 2, scenario("bulk_writes", Vec::new()), "load a duplicate");
     }
 
     #[test]
     fn ingest_timestamp() {
-        assert_needs(Mechanism::IngestTimestamp, 1, scenario("backups_of_loads", Vec::new()), "differs from defaultdb");
+        assert_needs(Mechanism::IngestTimestamp, 3, scenario("backups_of_loads", Vec::new()), "differs from defaultdb");
     }
 
     #[test]
     fn exchange_end() {
-        assert_needs(Mechanism::ExchangeEnd, 1, scenario("exchanges", vec![Fault::Crash, Fault::Loss]), "in exchanges");
+        assert_needs(Mechanism::ExchangeEnd, 58, scenario("exchanges", vec![Fault::Crash, Fault::Loss]), "in exchanges");
     }
 
     #[test]
