@@ -44,3 +44,20 @@ fn a_transaction_that_ends_after_the_snapshot_is_open_in_it() {
         assert_eq!(value(&mut reader, &sees).await, "1 t");
     });
 }
+
+#[test]
+fn a_snapshot_does_not_move_past_changes_that_an_unread_cursor_would_see() {
+    simulated(async {
+        let gateways = Gateways::start(1).await;
+        let (mut reader, mut other) = (gateways.client(0).await, gateways.client(1).await);
+        other.all("create table t (id int); create table watched (x int); insert into watched values (1)").await;
+        for (change, outcome) in [("alter table t add a int", Ok("1")), ("update watched set x = 2; alter table t add b int", Err("40001"))]
+        {
+            reader.all("begin isolation level repeatable read; declare c cursor for select x from watched").await;
+            other.all(change).await;
+            let fetched = reader.run("insert into t values (0); fetch all from c").await.map(|rows| rows.concat().concat());
+            assert_eq!(fetched.as_deref().map_err(|error| error.code.as_str()), outcome, "{change}");
+            reader.all("rollback").await;
+        }
+    });
+}

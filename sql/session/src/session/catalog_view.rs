@@ -266,6 +266,7 @@ impl Session {
     /// Moves the snapshot to the present if the earlier reads hold there; answers whether it did.
     pub(super) async fn advance(&mut self) -> Result<bool> {
         let (newest, _) = self.newest_shared().await?;
+        Box::pin(self.read_tables_of_portals()).await?;
         let cancel = self.cancel.clone();
         let txn = self.transaction();
         if txn.view.first_invalid(&newest).is_some() || !cancel.run(txn.kv.try_advance()).await?? {

@@ -5,12 +5,15 @@
 
 use std::pin::pin;
 
-use meridian_txn::api::View;
+use meridian_storage::mvcc::Direction;
+use meridian_txn::api::{Columns, Isolation, Scan, View};
 
 use super::Session;
-use super::extended::Portal;
+use super::extended::{Portal, PortalState};
+use crate::catalog::colocation::index_spans;
 use crate::error::Result;
 use crate::front::Statement;
+use crate::plan::node::Node;
 use crate::plan::{Command, walk};
 use crate::types::own;
 
@@ -53,6 +56,30 @@ impl Session {
         let hold = txn.kv.hold_snapshot(snapshot.view);
         if let Some(portal) = self.portals.get_mut(name) {
             (portal.planned, portal.snapshot, portal.snapshot_hold) = (Some(planned), Some(snapshot), hold);
+        }
+        Ok(())
+    }
+
+    /// REPEATABLE READ: counts the tables of unfinished cursors and portals as read, so that the snapshot moves only if their rows stay the same.
+    pub(super) async fn read_tables_of_portals(&mut self) -> Result<()> {
+        let Some(txn) = self.txn.as_mut().filter(|txn| txn.isolation == Isolation::RepeatableRead) else { return Ok(()) };
+        let is_unfinished = |portal: &&Portal| portal.snapshot.is_some() || matches!(portal.state, PortalState::Running(_));
+        let mut spans = Vec::new();
+        for planned in self.portals.values().filter(is_unfinished).filter_map(|portal| portal.planned.as_ref()) {
+            walk::any_node(&planned.prepared.plan, &mut |part| {
+                if let Node::Scan(scan) | Node::LookupJoin { lookup: scan, .. } = &part.node {
+                    spans.extend(scan.table.table().into_iter().flat_map(|table| index_spans(table, &table.primary)));
+                }
+                false
+            });
+        }
+        spans.sort_unstable();
+        spans.dedup();
+        // At this level a scan counts with its whole span, however few rows it returns.
+        let (direction, columns) = (Direction::Forward, Columns::Existence);
+        let first_row = |span| Scan { span, direction, columns: columns.clone(), limit_rows: 1, limit_bytes: 0, program: None, lock: None };
+        if !spans.is_empty() {
+            self.cancel.run(txn.kv.scan_many(spans.into_iter().map(first_row).collect())).await??;
         }
         Ok(())
     }
