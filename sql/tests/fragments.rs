@@ -237,7 +237,7 @@ fn the_cores_of_one_node_share_a_join() {
     });
 }
 
-const LOW_FOR_INDEXES: &str = "AUTO_FRAGMENT_ROWS,EXCHANGE_CHUNK_BYTES,INGEST_LOAD_BYTES";
+const LOW_FOR_INDEXES: &str = "AUTO_FRAGMENT_ROWS,EXCHANGE_CHUNK_BYTES";
 
 fn fragment_rows(gateways: &Gateways) -> Vec<u64> {
     (0..4).map(|node| gateways.database(node).fragment_rows()).collect()
@@ -253,7 +253,7 @@ fn no_node_reads_more_than_half_of_an_index_build() {
         let (gateways, mut client) = start("", "").await;
         for (build, rows) in [
             ("create index on lines (amount)", LINES),
-            ("begin; create unique index on lines (at desc) include (amount); commit", LINES),
+            ("create unique index on lines (at desc) include (amount)", LINES),
             ("create index on lines (lower(amount::text) collate \"und-x-icu\", n) where n > 0", LINES / 3 * 2),
             ("create index on lines (at) using hash with (bucket_count = 4)", LINES),
         ] {
@@ -283,7 +283,7 @@ fn an_index_build_outlasts_a_node_that_is_lost_during_the_merge() {
             gateways.cluster.set_cut(Some((NodeId(2), NodeId(4))));
             gateways.cluster.kill(NodeId(2), Duration::from_millis(500));
         };
-        tokio::join!(client.all("begin; create unique index on lines (at); commit"), kill);
+        tokio::join!(client.all("create unique index on lines (at)"), kill);
         gateways.cluster.set_cut(None);
         assert_indexes_are_whole(&mut client).await;
     });

@@ -7,7 +7,7 @@ use meridian_clock::controls::{Mechanism, switch_off_mechanisms};
 
 use crate::client::{Client, Gateways, simulated_with_low};
 
-const LOW: &str = "PAGE_WRITE_ROWS,WRITTEN_PAGE_ROWS,BATCH_ROWS";
+const LOW: &str = "PAGE_WRITE_ROWS,WRITTEN_PAGE_ROWS,BATCH_ROWS,PAGE_BYTES";
 const ROWS: i64 = 200;
 
 async fn start() -> (Gateways, Client) {
@@ -30,7 +30,7 @@ async fn assert_indexes_are_whole(client: &mut Client) {
 async fn sum_after_race(statement: &str) -> i64 {
     let (gateways, mut client) = start().await;
     let (mut blocker, mut other) = (gateways.client(0).await, gateways.client(2).await);
-    blocker.all("begin; select from t where id = 1 for update").await;
+    blocker.all("begin; select from t where id = 10 for update").await;
     let meanwhile = async {
         tokio::time::sleep(Duration::from_millis(500)).await;
         other.all("update t set n = n + 100 where id = 150").await;
