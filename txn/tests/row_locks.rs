@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_clock::controls::{Control, switch_off};
+use meridian_clock::controls::{Control, Mechanism, switch_off, switch_off_mechanisms};
 use meridian_clock::{Clock, Entropy, SimulatedClock, TaskGroup};
 use meridian_storage::Span;
 use meridian_storage::memory::MemoryEngine;
@@ -84,4 +84,42 @@ async fn commit_after_a_late_answer(failover: bool) -> Result<(), KvError> {
 async fn a_lock_that_was_lost_before_its_answer_arrived_is_not_held() {
     assert_eq!(commit_after_a_late_answer(false).await, Ok(()));
     assert!(matches!(commit_after_a_late_answer(true).await, Err(KvError::Retry { cause: RetryCause::LockLost, .. })));
+}
+
+/// A transaction updates `a` and loses its lock. Another one changes `a` and `b`. Returns what the next statement of the first reads of both.
+async fn read_after_a_lost_lock(by_scan: bool) -> Result<usize, KvError> {
+    let clock = Clock::new(Arc::new(SimulatedClock::new(tokio::time::Instant::now(), 1_750_000_000_000_000_000))).unwrap();
+    let members = vec![(clock, TaskGroup::new())];
+    let (cluster, nodes) = solo::Cluster::start(Arc::new(MemoryEngine::new()), members, 1, &Entropy::seeded(1), Config::default());
+    sleep(Duration::from_secs(1)).await;
+    let get = |key: &'static str, lock| Get { key: key.into(), columns: Columns::All, lock };
+    let mut first = nodes[0].begin(TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() });
+    first.get(vec![get("\x10a", Some(Locking { strength: LockStrength::Update, wait: LockWait::NoWait }))]).await.unwrap();
+    first.put("\x10a".into(), "first".into(), Expect::AsRead).unwrap();
+    cluster.lose_lease(cluster.ranges()[0], nodes[0].node(), Duration::from_millis(20));
+    sleep(Duration::from_millis(100)).await;
+    let mut second = nodes[0].begin(TxnOptions::default());
+    ["\x10a", "\x10b"].into_iter().for_each(|key| second.put(key.into(), "second".into(), Expect::AsRead).unwrap());
+    second.commit().await.unwrap();
+    first.begin_statement();
+    if by_scan {
+        let (span, direction) = (Span::prefix("\x10"), meridian_storage::mvcc::Direction::Forward);
+        let scan = Scan { span, direction, columns: Columns::All, limit_rows: 0, limit_bytes: 0, program: None, lock: None };
+        return Ok(first.scan(scan).await?.rows.len());
+    }
+    first.get(vec![get("\x10a", None)]).await?;
+    let other = match first.try_get(&get("\x10b", None)) {
+        Some(got) => vec![got?],
+        None => first.get(vec![get("\x10b", None)]).await?,
+    };
+    Ok(1 + other.len())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_statement_does_not_read_a_write_whose_lock_was_lost_beside_newer_rows() {
+    for by_scan in [false, true] {
+        assert!(matches!(read_after_a_lost_lock(by_scan).await, Err(KvError::Retry { cause: RetryCause::LockLost, .. })));
+        let _off = switch_off_mechanisms(&[Mechanism::OverlaidRows]);
+        assert_eq!(read_after_a_lost_lock(by_scan).await, Ok(2));
+    }
 }

@@ -68,6 +68,8 @@ pub enum Mechanism {
     PageFence,
     /// E5: the reader of an exchange fails unless it gets the last chunk of every output. Off: it takes a lost output for an empty one.
     ExchangeEnd,
+    /// R7: a READ COMMITTED statement validates the rows under the buffered writes that it reads. Off: only the commit does.
+    OverlaidRows,
 }
 
 impl Mechanism {
@@ -102,6 +104,7 @@ impl Mechanism {
         Mechanism::PageUnchanged,
         Mechanism::PageFence,
         Mechanism::ExchangeEnd,
+        Mechanism::OverlaidRows,
     ];
 
     /// All of them.

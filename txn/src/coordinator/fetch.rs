@@ -522,6 +522,7 @@ impl Txn {
             let rows = self.take_page(&part, &stretch, reply, self.check_for(explicit), &mut moved_to)?;
             let from = page.rows.len();
             let cut = if overlay {
+                self.note_overlaid_span(&stretch);
                 let own = self.own_writes(&stretch, scan.direction, explicit, spilled);
                 self.overlay(&scan, own, rows, there, &mut page)?
             } else {

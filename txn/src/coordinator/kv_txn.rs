@@ -24,6 +24,7 @@ impl KvTxn for Txn {
         if self.options.isolation == Isolation::ReadCommitted && self.options.as_of.is_none() {
             self.read_at(self.statement_snapshot());
             self.reads.forget_plain();
+            self.forget_overlaid_rows();
         }
     }
 
@@ -145,7 +146,9 @@ impl KvTxn for Txn {
         }
         self.spill_if_due().await?;
         gets.iter().for_each(|get| self.note_read(&get.key, None));
+        gets.iter().filter(|get| get.lock.is_none()).for_each(|get| self.note_overlaid_row(&get.key));
         let outcome = self.fetch_points(gets).await;
+        let outcome = self.check_overlaid_rows(outcome).await;
         // The wait for the answer may have been long, so the snapshot is checked again.
         self.check_snapshot()?;
         self.settle(outcome)
@@ -156,6 +159,12 @@ impl KvTxn for Txn {
             return None;
         }
         let outcome = self.fetch_without_waiting(get)?;
+        if get.lock.is_none() {
+            self.note_overlaid_row(&get.key);
+        }
+        if outcome.is_ok() && self.must_check_overlaid_rows() {
+            return None;
+        }
         self.count_read(get.lock.is_some());
         self.note_read(&get.key, None);
         Some(self.check_snapshot().and_then(|()| self.settle(outcome)))
@@ -165,7 +174,7 @@ impl KvTxn for Txn {
         self.count_read(false);
         // `get` finds the error again, and can report it.
         self.check_open().ok()?;
-        let value = self.known_here(key)?;
+        let value = self.known_here(key).filter(|_| !self.must_check_overlaid_rows())?;
         self.note_read(key, None);
         self.check_snapshot().ok()?;
         Some(value)
@@ -279,6 +288,7 @@ impl KvTxn for Txn {
         self.spill_if_due().await?;
         self.note_scans(&scans);
         let outcome = self.fetch_pages(scans).await;
+        let outcome = self.check_overlaid_rows(outcome).await;
         self.check_snapshot()?;
         self.settle(outcome)
     }

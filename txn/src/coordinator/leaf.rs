@@ -90,6 +90,8 @@ impl Txn {
         self.stats.local_batches += (nodes.len() - distances.len()) as u64;
         self.waited(distances.into_iter().fold(Trips::default(), Trips::beside));
         let outcome = self.guarded(pin!(work.map(Ok))).await;
+        // What the leaves have seen is not known yet.
+        let outcome = if outcome.is_ok() { Box::pin(self.validate_overlaid_rows()).await } else { outcome };
         self.settle(outcome)
     }
 

@@ -23,6 +23,7 @@
 //! | `constraint_reads` | reads that are validated at every isolation level |
 //! | `absent_keys`, `packed_keys` | unique checks in other regions, of small and of large transactions |
 //! | `row_locks`, `changed_rows` | locks: their check at the commit and early release; rows that change before they are locked |
+//! | `overlaid_rows` | buffered writes that a statement reads after their lock was lost |
 //! | `optimistic_check`, `optimistic_read`, `own_writes` | values that are used while they are verified; rows as a nearby replica has them, or as this gateway has written them |
 //! | `trips`, `waits` | the trips that the transaction waits for; the gateway's totals |
 //! | `forwarding`, `range_groups` | whether another node leads its first rows; which ranges transactions use together |
@@ -56,6 +57,7 @@ pub(crate) mod notifications;
 pub(crate) mod object_locks;
 mod optimistic_check;
 mod optimistic_read;
+mod overlaid_rows;
 mod own_writes;
 mod packed_keys;
 mod page_writes;
@@ -197,6 +199,7 @@ pub(crate) struct Txn {
     wrote_bulk: bool,
     reads: ReadSet,
     snapshot_reads: SnapshotReads,
+    overlaid: overlaid_rows::OverlaidRows,
     prefetched: Option<Box<prefetched_rows::PrefetchedRows>>,
     /// [`KvTxn::declare_private`]: the end of each span by its start.
     private_spans: std::collections::BTreeMap<Key, Key>,
@@ -294,6 +297,7 @@ impl Txn {
             wrote_bulk: false,
             reads: ReadSet::default(),
             snapshot_reads: SnapshotReads::default(),
+            overlaid: Default::default(),
             prefetched: None,
             private_spans: Default::default(),
             new_storage: Default::default(),
@@ -479,6 +483,7 @@ impl Txn {
         self.spill_if_due().await?;
         self.note_scans(std::slice::from_ref(&scan));
         let outcome = self.fetch_page(scan, rows).await;
+        let outcome = self.check_overlaid_rows(outcome).await;
         self.check_snapshot()?;
         self.settle(outcome)
     }

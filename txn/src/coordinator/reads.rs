@@ -49,8 +49,13 @@ impl Point {
         digest::point(self.live.then(Bytes::new).as_ref(), &Columns::Existence)
     }
 
+    /// Whether the snapshot `at` has this version or a later one, and the read is not known to hold there.
+    pub fn predates(&self, at: Timestamp) -> bool {
+        self.valid_at < at && self.version.is_none_or(|(ts, _)| ts <= at)
+    }
+
     /// What the commit sends to validate this read, and the lock if `checks_lock` (R1).
-    fn validations(&self, key: &Key, checks_lock: bool) -> impl Iterator<Item = PointRead> + use<> {
+    pub fn validations(&self, key: &Key, checks_lock: bool) -> impl Iterator<Item = PointRead> + use<> {
         let read = |columns| {
             let digest = if columns == Columns::Referenced { self.existence() } else { self.digest };
             PointRead { key: key.clone(), version: self.version, columns, digest, valid_at: self.valid_at }

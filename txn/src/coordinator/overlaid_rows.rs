@@ -1,0 +1,80 @@
+//! Keeps a READ COMMITTED statement from returning a buffered write whose row lock was lost.
+//!
+//! Another transaction may then have changed that row together with others. The buffered write hides one part of that commit, and a later snapshot shows
+//! the rest. The commit would fail in any case (C4), but the statement would first return a state that never existed.
+//!
+//! **(R7) A READ COMMITTED statement that reads a buffered write, and a version from after its transaction began, validates the row under that write.**
+//! A transaction that took over a lost lock has committed after the loss, so older versions need no check.
+
+use meridian_clock::controls::Mechanism;
+use meridian_storage::{Key, Span};
+
+use super::Txn;
+use crate::api::{Isolation, KvError, RetryCause};
+use crate::request::Reads;
+
+/// The locked rows whose buffered writes the current statement has read.
+#[derive(Debug, Default)]
+pub(super) struct OverlaidRows {
+    unchecked: Vec<Key>,
+    /// The requests that the transaction had sent when the statement began.
+    earlier_requests: u64,
+}
+
+impl Txn {
+    fn requests(&self) -> u64 {
+        self.stats.local_batches + self.stats.remote_batches
+    }
+
+    fn has_changing_snapshots(&self) -> bool {
+        self.options.isolation == Isolation::ReadCommitted && !self.locked.is_empty() && !Mechanism::OverlaidRows.is_off()
+    }
+
+    pub(super) fn forget_overlaid_rows(&mut self) {
+        self.overlaid.unchecked.clear();
+        self.overlaid.earlier_requests = self.requests();
+    }
+
+    /// Call before a read of `key` without a lock. A lock request compares the row by itself.
+    pub(super) fn note_overlaid_row(&mut self, key: &Key) {
+        let is_overlaid = self.has_changing_snapshots() && self.buffer.visible(key, false).is_some() && self.lock_on(key).is_some();
+        if is_overlaid && self.overlaid.unchecked.last() != Some(key) {
+            self.overlaid.unchecked.push(key.clone());
+        }
+    }
+
+    pub(super) fn note_overlaid_span(&mut self, span: &Span) {
+        if self.has_changing_snapshots() {
+            let keys = self.buffer.range(span, false).map(|(key, _)| key);
+            self.overlaid.unchecked.extend(keys.filter(|key| self.reads.point(key).is_some_and(|point| point.is_locked())).cloned());
+        }
+    }
+
+    /// Whether the statement may return what it has read only after [`Txn::check_overlaid_rows`].
+    pub(super) fn must_check_overlaid_rows(&self) -> bool {
+        !self.overlaid.unchecked.is_empty() && self.requests() > self.overlaid.earlier_requests && self.seen > self.started
+    }
+
+    /// R7, after a read with this `outcome`.
+    pub(super) async fn check_overlaid_rows<T>(&mut self, outcome: Result<T, KvError>) -> Result<T, KvError> {
+        if outcome.is_ok() && self.must_check_overlaid_rows() {
+            Box::pin(self.validate_overlaid_rows()).await?;
+        }
+        outcome
+    }
+
+    pub(super) async fn validate_overlaid_rows(&mut self) -> Result<(), KvError> {
+        let mut keys = std::mem::take(&mut self.overlaid.unchecked);
+        keys.sort_unstable();
+        keys.dedup();
+        let of_key = |key: &Key| {
+            let point = self.reads.point(key).filter(|point| point.predates(self.read_ts) && !self.may_get_spilled(key, true))?;
+            Some(point.validations(key, self.checks_written_lock(point.lock?)))
+        };
+        let reads = Reads { points: keys.iter().filter_map(of_key).flatten().collect(), spans: Vec::new() };
+        self.validate(reads, self.read_ts).await.map_err(|error| match error {
+            KvError::Retry { key, .. } => RetryCause::LockLost.at(key),
+            other => other,
+        })
+    }
+}
