@@ -185,7 +185,7 @@ pub enum Landing {
     Any,
     /// No row.
     Absent,
-    /// Exactly this version (`None`: there never was one).
+    /// Exactly this version (`None`: no row).
     Version(Option<VersionId>),
     /// No row, and laid early as part of this portion (from 1) of a bulk load: an own intent of another portion is a second row with the same key.
     Fresh(u32),

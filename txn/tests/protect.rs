@@ -223,17 +223,19 @@ async fn the_dead_and_the_very_old_hold_nothing_back() {
 
 #[tokio::test(start_paused = true)]
 async fn an_insert_commits_over_a_tombstone_that_was_collected_since_its_read() {
-    let store = Store::new(1, config()).await;
-    let mut txn = store.nodes[0].begin(TxnOptions::default());
-    txn.delete(key("a")).unwrap();
-    txn.commit().await.unwrap();
-    sleep(TTL - Duration::from_secs(1)).await;
-    let mut txn = store.nodes[0].begin(TxnOptions::default());
-    let lock = Some(Locking { strength: LockStrength::Update, wait: LockWait::NoWait });
-    assert_eq!(txn.get(vec![Get { key: key("a"), columns: Columns::All, lock }]).await.unwrap(), [Got::Value(None)]);
-    assert!(store.versions(&key("a")) > 0);
-    sleep(4 * PERIOD).await;
-    assert_eq!(store.versions(&key("a")), 0);
-    txn.put(key("a"), Bytes::from_static(b"again"), Expect::AsRead).unwrap();
-    txn.commit().await.unwrap();
+    for age in [4 * PERIOD, TTL] {
+        let store = Store::new(1, config()).await;
+        let mut txn = store.nodes[0].begin(TxnOptions::default());
+        txn.delete(key("a")).unwrap();
+        txn.commit().await.unwrap();
+        sleep(TTL - Duration::from_secs(1)).await;
+        let mut txn = store.nodes[0].begin(TxnOptions::default());
+        let lock = Some(Locking { strength: LockStrength::Update, wait: LockWait::NoWait });
+        assert_eq!(txn.get(vec![Get { key: key("a"), columns: Columns::All, lock }]).await.unwrap(), [Got::Value(None)]);
+        assert!(store.versions(&key("a")) > 0);
+        sleep(age).await;
+        assert_eq!(store.versions(&key("a")), 0);
+        txn.put(key("a"), Bytes::from_static(b"again"), Expect::AsRead).unwrap();
+        txn.commit().await.unwrap();
+    }
 }

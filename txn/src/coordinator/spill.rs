@@ -361,6 +361,8 @@ impl Txn {
 
     /// The landing of a write, given what was `read` of its key (C4). A spilled write has its lock checked now, since no later check can.
     pub(super) fn landing(&self, key: &Key, read: Option<&super::reads::Point>, expect: Expect, spills: bool) -> Result<Landing, KvError> {
+        // A tombstone may be collected at any time, so the landing does not name it.
+        let version = read.filter(|read| read.live || !self.gateway.router.all_know(Version::LARGE_CLUSTERS)).and_then(|read| read.version);
         Ok(match (read, expect) {
             (Some(read), Expect::Absent) if !read.live => Landing::Absent,
             // What the statement has read as being there is not new.
@@ -368,11 +370,11 @@ impl Txn {
             (Some(_), Expect::Absent) if spills => Landing::Absent,
             (Some(read), _) if read.is_guess() => Landing::Unlocked(read.version),
             (Some(read), _) => match read.lock {
-                Some(lock) if self.checks_written_lock(lock) => Landing::Locked(read.version, lock.granted),
+                Some(lock) if self.checks_written_lock(lock) => Landing::Locked(version, lock.granted),
                 Some(lock) if spills && !self.strict() && lock.check >= LockCheck::UnlessWritten && self.checks_locks() => {
-                    Landing::Locked(read.version, lock.granted)
+                    Landing::Locked(version, lock.granted)
                 }
-                _ => Landing::Version(read.version),
+                _ => Landing::Version(version),
             },
             (None, Expect::Absent) => Landing::Absent,
             (None, Expect::AsRead) => self.new_storage.owner_version(key).map_or(Landing::Any, |owner| Landing::Version(Some(owner))),

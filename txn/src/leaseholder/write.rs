@@ -436,7 +436,7 @@ impl Leaseholders {
     }
 
     /// Whether writes are so many that a look at each of them would be the most of it. They ascend then.
-    fn are_many(&self, writes: &[Write]) -> bool {
+    pub(super) fn are_many(&self, writes: &[Write]) -> bool {
         let many = self.many_writes.get().copied().unwrap_or(usize::MAX);
         writes.len() >= many && writes.is_sorted_by(|a, b| a.key < b.key)
     }
@@ -551,7 +551,8 @@ impl Leaseholders {
             Landing::Absent | Landing::Fresh(_) => true,
             Landing::Version(_) | Landing::Unlocked(_) | Landing::Locked(..) if controls::off(Control::NewestVersion) => true,
             Landing::Version(expected) | Landing::Unlocked(expected) | Landing::Locked(expected, _) if newest == expected => true,
-            // The version that was read is a tombstone, and was collected since. No version from the time of so young a transaction can have been.
+            Landing::Version(None) | Landing::Locked(None, _) => !live,
+            // Before version 10 a gateway names a tombstone, which may be collected since. No version from the time of so young a transaction can have been.
             Landing::Version(_) | Landing::Locked(..) => newest.is_none() && self.is_younger_than_garbage(header.attempt),
             Landing::Unlocked(_) => false,
         };
@@ -607,7 +608,7 @@ fn single_inserts(writes: &[Write], newest: &[Found], ts: Timestamp, writer: Att
 }
 
 /// Whether two writes are of the same index.
-fn of_one_index(a: &Write, b: &Write) -> bool {
+pub(super) fn of_one_index(a: &Write, b: &Write) -> bool {
     a.key.iter().zip(&b.key).take(INDEX_PREFIX_BYTES).all(|(a, b)| a == b)
 }
 
