@@ -265,6 +265,13 @@ mod controls_of_large_work {
     }
 
     #[test]
+    fn steady_writers_do_not_starve_a_large_statement() {
+        let of_update = Overrides { level: None, faults: None, ..scenario("bulk_writes", Vec::new()) };
+        let of_delete = Overrides { sql: true, low_thresholds: true, ..Overrides::default() };
+        all_right(vec![Plan::with(388, of_update), Plan::with(102, of_delete)]);
+    }
+
+    #[test]
     fn all_hold_under_the_faults_and_levels_of_their_seeds() {
         let plan = |(name, seed): (&str, u64)| Plan::with(seed, Overrides { level: None, faults: None, ..scenario(name, Vec::new()) });
         all_right([("bulk_writes", 2), ("bulk_writes", 3), ("exchanges", 2), ("exchanges", 3)].map(plan).into());

@@ -116,6 +116,7 @@ mod simple;
 mod span_text;
 mod sql_comment;
 mod stale_reads;
+mod starvation;
 mod statistics;
 pub mod telemetry;
 mod temporary;

@@ -12,7 +12,6 @@ use meridian_clock::heavy;
 use meridian_clock::memory::Level;
 use meridian_txn::api::{Isolation, Known, KvError, ObjectLock, SnapshotHold, View};
 
-use super::Session;
 use super::api::{Field, Format, ResultSink};
 use super::database::SqlCounters;
 use super::environment::{Environment, Names};
@@ -21,6 +20,7 @@ use super::lending::Lender;
 use super::plan_cache::{PlanKey, Planned};
 use super::plan_snapshot::StatementSnapshot;
 use super::retry::{RetryPoint, forced_conflict};
+use super::{Session, starvation};
 use crate::catalog::descriptor::Oid;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::table_locks;
@@ -219,7 +219,7 @@ impl Session {
             snapshot = None;
         }
         sink.mark();
-        let mut tries = 0;
+        let (mut tries, mut first_failure) = (0, None);
         loop {
             if planned.parameters.contains(&DataType::REGCLASS) {
                 Box::pin(self.lock_sequence_parameters(planned, &params)).await?;
@@ -295,6 +295,10 @@ impl Session {
                 return Err(Box::pin(self.give_up(error, completed.map(|rows| tag(planned.prepared.command, rows)), sink)).await);
             };
             Box::pin(self.return_to(back, &error)).await?;
+            let since = *first_failure.get_or_insert_with(tokio::time::Instant::now);
+            if back.restarts() && starvation::is_starved(planned, tries, since) {
+                Box::pin(self.lock_out_writers(planned)).await?;
+            }
             self.release_point(point);
             self.look_anew();
             let catalog = self.catalog().await?;
