@@ -92,7 +92,7 @@ pub(super) fn put_bytes(out: &mut BytesMut, bytes: &[u8]) {
     out.put_slice(bytes);
 }
 
-pub(super) fn take_number(input: &mut Bytes) -> Result<u64, StorageError> {
+pub(super) fn take_number(input: &mut impl Buf) -> Result<u64, StorageError> {
     let (mut n, mut shift) = (0_u64, 0);
     loop {
         if !input.has_remaining() || shift > 35 {

@@ -7,10 +7,10 @@
 //! ```
 //! A value begins with its checksum, which it shares with nobody: what is shared stands behind that.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Buf as _, BufMut, Bytes, BytesMut};
 use meridian_storage::StorageError;
 
-use super::codec::{corrupt, put_bytes, put_number, take_bytes, take_number};
+use super::codec::{corrupt, put_bytes, put_number, take_number};
 
 /// At least this many puts in a row are written as a run.
 pub(super) const RUN_MIN: usize = 16;
@@ -46,16 +46,17 @@ pub(super) fn take_run(input: &mut Bytes, mut take: impl FnMut(Bytes, Bytes)) ->
     }
     let (mut out, mut ends) = (Vec::with_capacity(size as usize), Vec::with_capacity(count as usize));
     let (mut last_key, mut last_value) = (0..0, 0..0);
+    let unread = &mut &input[..];
     for _ in 0..count {
         let start = out.len();
-        let (shared, rest) = (take_number(input)? as usize, take_bytes(input)?);
+        let (shared, rest) = take_part(unread)?;
         if shared > last_key.len().min(SHARED_MAX) {
             return Err(corrupt("command: a run shares what is not there"));
         }
         out.extend_from_within(last_key.start..last_key.start + shared);
-        out.extend_from_slice(&rest);
+        out.extend_from_slice(rest);
         let key_end = out.len();
-        let (shared, rest) = (take_number(input)? as usize, take_bytes(input)?);
+        let (shared, rest) = take_part(unread)?;
         let (own, rest) = rest.split_at(rest.len().min(OWN));
         if shared > 0 && (own.len() < OWN || shared > last_value.len().saturating_sub(OWN).min(SHARED_MAX)) {
             return Err(corrupt("command: a run shares what is not there"));
@@ -68,12 +69,19 @@ pub(super) fn take_run(input: &mut Bytes, mut take: impl FnMut(Bytes, Bytes)) ->
         (last_key, last_value) = (start..key_end, key_end..out.len());
         ends.push((key_end, out.len()));
     }
+    input.advance(input.len() - unread.len());
     let (bytes, mut start) = (Bytes::from(out), 0);
     for (key_end, end) in ends {
         take(bytes.slice(start..key_end), bytes.slice(key_end..end));
         start = end;
     }
     Ok(())
+}
+
+/// The bytes that a key or a value shares, and its rest.
+fn take_part<'a>(input: &mut &'a [u8]) -> Result<(usize, &'a [u8]), StorageError> {
+    let (shared, length) = (take_number(input)? as usize, take_number(input)? as usize);
+    Ok((shared, input.split_off(..length).ok_or_else(|| corrupt("command: cut short"))?))
 }
 
 /// Length of what both begin with, as far as it is shared.

@@ -20,6 +20,8 @@ pub const FLUSH_BYTES: usize = 64 * 1024;
 pub const MAX_STARTUP_BYTES: usize = 10_000;
 /// What an idle connection keeps of each buffer.
 const IDLE_BUFFER_BYTES: usize = 8 * 1024;
+/// Bytes that a connection reads at a time while its client streams COPY data.
+const COPY_READ_BYTES: usize = 64 * 1024;
 /// A longer length field is no message at all, as in PostgreSQL: the connection is closed.
 const FRAME_BYTES_MAX: usize = 0x3fff_ffff;
 /// A message needs this many times its length while it is buffered, decoded and parsed.
@@ -219,6 +221,27 @@ impl ClientIo {
         let mut frame = self.input.split_to(length + 1);
         frame.advance(5);
         Ok(Some((tag, frame.freeze())))
+    }
+
+    /// `data` and the CopyData messages that have arrived behind it. Most clients send one for each row.
+    pub fn with_further_copy_data(&mut self, data: Bytes) -> Bytes {
+        if data.len() >= COPY_READ_BYTES {
+            return data;
+        }
+        let mut all = Vec::with_capacity(data.len() + self.input.len().min(COPY_READ_BYTES));
+        all.extend_from_slice(&data);
+        drop(data);
+        while let Ok(Some(length)) = self.buffered_length()
+            && self.input[0] == b'd'
+            && all.len() + length < 2 * COPY_READ_BYTES
+        {
+            all.extend_from_slice(&self.input[5..=length]);
+            self.input.advance(length + 1);
+        }
+        if !self.input.is_empty() && self.input.len() < IDLE_BUFFER_BYTES {
+            self.input.reserve(COPY_READ_BYTES);
+        }
+        all.into()
     }
 
     /// Sends all output, unless the client's next message is here already: then what is sent next goes with it (see `socket`).

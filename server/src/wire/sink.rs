@@ -145,7 +145,7 @@ impl ResultSink for WireSink<'_> {
                 return Err(SqlError::new(SqlState::CONNECTION_FAILURE, "unexpected EOF on client connection during COPY from stdin"));
             };
             match self.io.decode(tag, body)? {
-                Frontend::CopyData(data) => return Ok(Some(data)),
+                Frontend::CopyData(data) => return Ok(Some(self.io.with_further_copy_data(data))),
                 Frontend::CopyDone => return Ok(None),
                 Frontend::CopyFail(reason) => {
                     return Err(SqlError::new(SqlState::QUERY_CANCELED, format!("COPY from stdin failed: {reason}")));

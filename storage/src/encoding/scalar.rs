@@ -96,7 +96,7 @@ pub fn put_bytes_prefix(out: &mut Vec<u8>, value: &[u8], order: Order) {
         out.reserve(value.len() + 2);
         out.push(BYTES);
         let mut rest = value;
-        while let Some(at) = rest.iter().position(|&byte| byte <= BYTES_ESCAPE) {
+        while let Some(at) = memchr::memchr3(0, BYTES_END, BYTES_ESCAPE, rest) {
             out.extend_from_slice(&rest[..at]);
             out.extend_from_slice(&[BYTES_ESCAPE, rest[at] + 1]);
             rest = &rest[at + 1..];

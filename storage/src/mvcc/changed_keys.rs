@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 
 use super::format;
 use super::key_prefixes::{KeyPrefixes, PREFIX_BYTES_MAX, shared_bytes};
-use crate::engine::Batch;
+use crate::engine::{Batch, Space};
 use crate::key::INDEX_PREFIX_BYTES;
 
 /// Keys of one chunk.
@@ -86,6 +86,20 @@ impl ChangedKeys {
         if open.is_some_and(|open| open.starts.len() >= CHUNK_KEYS) {
             self.close_chunk();
         }
+    }
+
+    /// Notes the ascending versions of a file whose span held none before. A key with a single live version has no garbage, unless it has further
+    /// versions in a neighbouring file.
+    pub(crate) fn note_file(&self, versions: &[(&[u8], &[u8])]) {
+        let prefix = |at: usize| versions.get(at).and_then(|(key, _)| Some(&key[..format::split_data_key(key).ok()?.0]));
+        let mut kept = Batch::new();
+        for (at, (key, value)) in versions.iter().enumerate() {
+            let has_neighbour = |other: Option<&[u8]>| other.is_none_or(|other| Some(other) == prefix(at));
+            if format::is_tombstone(value) || has_neighbour(at.checked_sub(1).and_then(prefix)) || has_neighbour(prefix(at + 1)) {
+                kept.put(Space::Data, key.to_vec(), &[][..]);
+            }
+        }
+        self.note(&kept);
     }
 
     /// Notes a key, by its engine prefix, that will have garbage at the horizon `due`.

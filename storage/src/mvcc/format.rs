@@ -83,7 +83,7 @@ pub(super) fn key_prefix(key: &[u8]) -> KeyBuf {
     }
     let (mut out, mut rest) = (KeyBuf::new(), key);
     // Piece by piece: the number of a table may hold a zero, and then all its keys do.
-    while let Some(zero) = rest.iter().position(|&byte| byte == ESCAPE) {
+    while let Some(zero) = next_zero(rest) {
         out.extend_from_slice(&rest[..=zero]);
         out.push(ESCAPED_ZERO);
         rest = &rest[zero + 1..];
@@ -91,6 +91,15 @@ pub(super) fn key_prefix(key: &[u8]) -> KeyBuf {
     out.extend_from_slice(rest);
     out.extend_from_slice(&TERMINATOR);
     out
+}
+
+/// Appends [`key_prefix`]. It copies the bytes behind the last zero at once.
+pub(super) fn push_key_prefix(out: &mut Vec<u8>, key: &[u8]) {
+    let (head, tail) = key.split_at(memchr::memrchr(ESCAPE, key).map_or(0, |zero| zero + 1));
+    let head = key_prefix(head);
+    out.extend_from_slice(&head[..head.len() - TERMINATOR.len()]);
+    out.extend_from_slice(tail);
+    out.extend_from_slice(&TERMINATOR);
 }
 
 /// Turns a prefix of one key into the bound above all its engine keys, and back.
@@ -124,14 +133,14 @@ pub(super) fn split_data_key(engine_key: &[u8]) -> Result<(usize, Timestamp)> {
 /// The user's key of a prefix; copied into `scratch` only if it holds a zero byte.
 pub(super) fn user_key<'a>(prefix: &'a [u8], scratch: &'a mut Vec<u8>) -> Result<&'a [u8]> {
     let escaped = &prefix[..prefix.len() - TERMINATOR.len()];
-    if !escaped.contains(&ESCAPE) {
-        return Ok(escaped);
-    }
+    let Some(last_zero) = memchr::memrchr(ESCAPE, escaped) else { return Ok(escaped) };
+    // Most keys have their zeros in the numbers of their table and index.
+    let (head, tail) = escaped.split_at(escaped.len().min(last_zero + 2));
     if scratch.len() < escaped.len() {
         scratch.resize(escaped.len(), 0);
     }
     let (out, mut end, mut after_zero, mut broken) = (&mut scratch[..], 0, false, false);
-    for &byte in escaped {
+    for &byte in head {
         out[end] = byte;
         end += usize::from(!after_zero);
         broken |= after_zero & (byte != ESCAPED_ZERO);
@@ -140,7 +149,8 @@ pub(super) fn user_key<'a>(prefix: &'a [u8], scratch: &'a mut Vec<u8>) -> Result
     if broken || after_zero {
         return Err(corrupt("a zero byte in a key is not escaped", prefix));
     }
-    Ok(&out[..end])
+    out[end..end + tail.len()].copy_from_slice(tail);
+    Ok(&out[..end + tail.len()])
 }
 
 /// What a key in `Lock` stands for.
@@ -162,7 +172,13 @@ pub(super) fn intent_key(key: &[u8]) -> KeyBuf {
 
 /// Appends the `Lock` key of the intent on `key`.
 pub(super) fn push_intent_key(out: &mut Vec<u8>, key: &[u8]) {
-    out.extend_from_slice(&intent_key(key));
+    push_key_prefix(out, key);
+    out.push(LOCK_INTENT);
+}
+
+/// Whether a stored version is a tombstone. Its checksum is not verified.
+pub(super) fn is_tombstone(stored: &[u8]) -> bool {
+    stored.get(CRC_BYTES) == Some(&KIND_TOMBSTONE)
 }
 
 /// The `Lock` key of a record.
@@ -189,11 +205,16 @@ pub(super) fn history_bounds(mut prefix: KeyBuf) -> (KeyBuf, KeyBuf) {
     (prefix, behind)
 }
 
+/// Zeros come in groups, within which a search costs more than it saves.
+fn next_zero(bytes: &[u8]) -> Option<usize> {
+    bytes.iter().take(4).position(|&byte| byte == ESCAPE).or_else(|| memchr::memchr(ESCAPE, bytes))
+}
+
 /// Splits a `Lock` key into the length of its prefix and what it stands for. The attempt of a record may hold any bytes, so the
 /// terminator is sought from the front.
 pub(super) fn split_lock_key(engine_key: &[u8]) -> Result<(usize, LockKey)> {
     let mut at = 0;
-    while let Some(zero) = engine_key[at..].iter().position(|&b| b == ESCAPE) {
+    while let Some(zero) = next_zero(&engine_key[at..]) {
         at += zero + 2;
         match engine_key.get(at - 1) {
             Some(&ESCAPED_ZERO) => {}

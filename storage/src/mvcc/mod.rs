@@ -408,7 +408,9 @@ pub fn put_versions<'a>(
     debug_assert!(ts != Timestamp::ZERO && ts != Timestamp::MAX, "a version needs a real timestamp");
     let mut packed = Packed::for_entries(rows.len());
     for (key, value) in rows {
-        packed.next().extend_from_slice(&format::data_key(key, ts));
+        let engine_key = packed.next();
+        format::push_key_prefix(engine_key, key);
+        format::push_ts(engine_key, ts);
         format::push_version(packed.next(), writer, value.map(|value| &value[..]));
     }
     packed.put_all(batch, Space::Data);

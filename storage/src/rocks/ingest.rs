@@ -83,7 +83,7 @@ impl RocksEngine {
             // The key rotation may have missed the file while it moved.
             *self.rekeyed_under.lock() = None;
         }
-        self.changed_keys.note(rows);
+        self.changed_keys.note_file(&puts);
         self.ingestion.bytes.fetch_add(bytes, Ordering::Relaxed);
         Ok(true)
     }

@@ -12,7 +12,7 @@ use meridian_storage::{Key, Span};
 use super::Leaseholders;
 use super::latches::LatchSpec;
 use super::range::{After, Blocked, RangeState};
-use super::write::{Begun, Checked, Evaluated, Found, Outcome, RESOLVE_BYTES, RESOLVE_MAX, Untouched};
+use super::write::{Begun, Checked, Evaluated, Found, Outcome, RESOLVE_BYTES, RESOLVE_MAX, Untouched, of_one_index};
 use crate::api::{KvError, LockStrength};
 use crate::request::{Header, Landing, Reads, Response, Sequenced, SpilledLock, Write};
 
@@ -47,10 +47,10 @@ impl Leaseholders {
             return Ok(Outcome::Propose(Box::new(Evaluated { lease, latches, batch, after: After::default(), response })));
         }
         let Begun { lease, latches, floor, known } = self.begin_landing(state, attempt, at, writes, &Reads::default(), None)?;
-        let (newest, settled) = (self.newest_of(state, header, writes, &known)?, self.are_settled(state, writes)?);
+        let (newest, may_have_intent) = (self.newest_of(state, header, writes, &known)?, self.possible_intents(state, writes)?);
         let (mut highest, mut replaced_locks) = (floor, Vec::with_capacity(writes.len()));
         for (n, (write, mark)) in writes.iter().zip(marks).enumerate() {
-            let old = if known[n].is_some() || settled { None } else { self.own_intent(attempt, &write.key)? };
+            let old = if known[n].is_some() || !may_have_intent[n] { None } else { self.own_intent(attempt, &write.key)? };
             highest = highest.max(old.as_ref().map_or(floor, |old| old.intent.ts));
             mark.history.iter().for_each(|(seq, value)| intents.put_history(&write.key, *seq, Some(value.as_ref())));
             match self.check_spill(state, header, (write, mark), old.as_ref(), &newest[n])? {
@@ -73,6 +73,28 @@ impl Leaseholders {
         state.lock().settled.lays();
         let after = After { replaced_locks: Some((attempt, replaced_locks)), ..After::default() };
         Ok(Outcome::Propose(Box::new(Evaluated { lease, latches, batch, after, response })))
+    }
+
+    /// Which of the latched keys may have an intent. For many keys, one pass over the intents of their span costs less than a lookup each.
+    fn possible_intents(&self, state: &RangeState, writes: &[Write]) -> Result<Vec<bool>, Blocked> {
+        if !self.are_many(writes) {
+            return Ok(vec![true; writes.len()]);
+        }
+        let mut all = Vec::with_capacity(writes.len());
+        for stretch in writes.chunk_by(of_one_index) {
+            let (Some(first), Some(last)) = (stretch.first(), stretch.last()) else { continue };
+            let span = Span { start: first.key.clone(), end: Span::point(last.key.clone()).end };
+            let (mut rest, mut steps_left) = (stretch.iter().peekable(), stretch.len());
+            if !state.lock().settled.is_free(&span) {
+                mvcc::intents(self.reader(), &span, &mut |key, _| {
+                    all.extend(std::iter::from_fn(|| rest.next_if(|write| write.key[..] <= *key)).map(|write| write.key == key));
+                    steps_left -= 1;
+                    steps_left > 0
+                })?;
+            }
+            all.extend(rest.map(|_| steps_left == 0));
+        }
+        Ok(all)
     }
 
     /// The intent of `attempt` on `key`. That of another is in the way.

@@ -389,7 +389,8 @@ fn gather_coded(codes: &[u16], values: &Arc<[Datum]>, rows: &[u32], padded: bool
 
 /// The datum of a string that was one.
 pub fn text(bytes: &[u8]) -> Datum {
-    Datum::text(String::from_utf8_lossy(bytes))
+    // The strict check reads ASCII a word at a time, and the lossy one does not.
+    str::from_utf8(bytes).map_or_else(|_| Datum::text(String::from_utf8_lossy(bytes)), Datum::text)
 }
 
 /// How two strings of a column compare, as `text` does: by their bytes.

@@ -142,7 +142,7 @@ impl Fields {
 
 /// The next place of one of two bytes; the end if there is none.
 fn find(bytes: &[u8], at: usize, one: u8, other: u8) -> usize {
-    bytes[at..].iter().position(|byte| *byte == one || *byte == other).map_or(bytes.len(), |plain| at + plain)
+    memchr::memchr2(one, other, &bytes[at..]).map_or(bytes.len(), |plain| at + plain)
 }
 
 /// Resolves the backslash sequences of the text format.

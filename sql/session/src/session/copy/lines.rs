@@ -177,7 +177,7 @@ impl Lines {
 
     fn scan_text(&mut self, last: bool) -> Result<Found> {
         loop {
-            let special = self.buffer.as_bytes()[self.at..].iter().position(|byte| matches!(byte, b'\n' | b'\r' | b'\\'));
+            let special = memchr::memchr3(b'\n', b'\r', b'\\', &self.buffer.as_bytes()[self.at..]);
             let Some(plain) = special else { return self.all_seen(last) };
             self.at += plain;
             match self.buffer.as_bytes()[self.at] {
