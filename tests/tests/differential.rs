@@ -200,7 +200,10 @@ fn run_file(
     let mut sides = ports.map(|port| Side { port, database: database.clone(), sessions: BTreeMap::new() });
     let mut splitter = matches!(meridian, Ours::Cluster(_)).then(|| Splitter::connect(meridian.port(), &database)).transpose()?;
     for statement in corpus::statements(&text) {
-        let [theirs, ours] = sides.each_mut().map(|side| side.ask(&statement));
+        let [theirs, mut ours] = sides.each_mut().map(|side| side.ask(&statement));
+        if let (Some(_), Ok(theirs), Ok(ours)) = (&splitter, &theirs[1], &mut ours[1]) {
+            cluster::align_rounding(theirs, ours);
+        }
         let report = compare(&theirs, &ours, &statement);
         tally.count(report, known.remove(&statement.sql), &format!("{name}.sql:{}: {}", statement.line, statement.sql));
         let is_committed = matches!(&ours[1], Ok(answer) if answer.error.is_none() && answer.state == b'I');

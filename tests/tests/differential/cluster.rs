@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use meridian_tests::differential::client::Client;
+use meridian_tests::differential::client::{Answer, Client};
 use meridian_tests::differential::servers::USER;
 use meridian_tests::process::{Scratch, Server, ServerOptions, binary, port, rpc_address, wait_replicated, wait_until};
 use regex::Regex;
@@ -44,6 +44,21 @@ impl Cluster {
     /// The SQL port of the last node. The first one leads every range at first.
     pub(super) fn gateway_port(&self) -> u16 {
         self.servers[2].http_port() - 1
+    }
+}
+
+/// Gives the `float8` values of `ours` the digits of `theirs` where only the last two bits differ. Each range adds up its own rows, as each
+/// parallel worker of PostgreSQL does, and the rounding of a sum depends on its order.
+pub(super) fn align_rounding(theirs: &Answer, ours: &mut Answer) {
+    const FLOAT8: u32 = 701;
+    let number = |value: &Option<String>| value.as_deref()?.parse::<f64>().ok();
+    for (their_row, our_row) in theirs.rows.iter().zip(&mut ours.rows) {
+        for ((their_value, our_value), column) in their_row.iter().zip(our_row).zip(&theirs.columns) {
+            let distance = number(their_value).zip(number(our_value)).map(|(a, b)| a.to_bits().abs_diff(b.to_bits()));
+            if column.type_oid == FLOAT8 && matches!(distance, Some(1..=3)) {
+                our_value.clone_from(their_value);
+            }
+        }
     }
 }
 
