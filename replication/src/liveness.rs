@@ -1,6 +1,6 @@
 //! Promises between nodes: what makes a Raft leader a leaseholder.
 //!
-//! Every node tells every node that it shares ranges with, a few times a second: **until `T` I neither vote nor campaign in any range in which I follow
+//! Every node tells every node that it may lead or follow, a few times a second: **until `T` I neither vote nor campaign in any range in which I follow
 //! you.** One small message serves all their ranges. The rest of this page says when such a promise may be counted, and why L1 and L2 follow.
 //!
 //! **Epochs.** The promises of `F` to `L` come in epochs. Within an epoch they never lapse: each is given while its predecessor stands, by `F`'s own
@@ -77,8 +77,8 @@ use crate::reach::{FalseAlarms, Reach};
 /// Epochs in which the promises of one peer count. Forgetting one can only shorten a lease.
 const EPOCHS_KEPT: usize = 4;
 
-/// How long a silent peer counts as lost. Beyond that the transport's own means find out: a peer may also be silent because it has no range
-/// in common with this node any more.
+/// How long a silent peer counts as lost. Beyond that the transport's own means find out: this node may have missed that the two share no
+/// range any more.
 const LOST_LATELY: Duration = Duration::from_secs(10);
 
 /// How liveness runs. The same on all nodes of a cluster.
@@ -167,6 +167,8 @@ struct Seen {
     incarnation: u64,
     heard: Option<Instant>,
     live: bool,
+    /// Its last message only answered ours.
+    is_answer: bool,
     /// The nodes that it misses, by its last word.
     missing: Vec<NodeId>,
     /// Whether it refuses what we send for the sake of our clock, by its last word.
@@ -220,6 +222,23 @@ impl Peer {
     /// Whether it was heard of lately.
     pub(crate) fn live(&self) -> bool {
         self.seen.lock().live
+    }
+
+    /// Notes whether its latest message only answers ours.
+    pub(crate) fn note_answer(&self, is_answer: bool) {
+        self.seen.lock().is_answer = is_answer;
+    }
+
+    /// It has fallen silent because it owes this node no heartbeats. So it is neither lost nor missed.
+    pub(crate) fn excuse_silence(&self) {
+        let mut seen = self.seen.lock();
+        seen.heard = seen.heard.filter(|_| seen.live);
+    }
+
+    /// Whether it sends heartbeats for its own reasons.
+    pub(crate) fn wants_answer(&self) -> bool {
+        let seen = self.seen.lock();
+        seen.live && !seen.is_answer
     }
 
     /// Which of its processes was heard of last; 0 before any was.
@@ -315,6 +334,7 @@ impl Peers {
                     incarnation: 0,
                     heard: None,
                     live: false,
+                    is_answer: false,
                     missing: Vec::new(),
                     refuses_us: false,
                     width: Duration::ZERO,

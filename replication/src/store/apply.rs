@@ -312,10 +312,10 @@ impl Replica {
         self.leave_feed();
         let before = self.descriptor.replace(descriptor.clone());
         self.learn_nodes();
-        self.ctx.members_changed();
         if let Some(handle) = &self.handle {
             handle.set_descriptor(descriptor.clone());
         }
+        self.ctx.members_changed();
         if self.is_leader() {
             self.refresh_voters();
             self.ctx.publisher.publish(descriptor.clone());

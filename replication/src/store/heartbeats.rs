@@ -3,6 +3,9 @@
 //! Sending and receiving run on the transport's liveness thread, where it has one, so that no amount of other work lets a promise lapse. Nothing
 //! there may touch the disk or look at every replica. A task on the main runtime does such things. When that task stops running, so do the heartbeats:
 //! a node that cannot work must lose its leases.
+//!
+//! Two replicas that do not vote never lead or follow each other, so their nodes exchange no heartbeats for that range. One of them may have missed the
+//! promotion of the other. So a node answers the heartbeats of any node with which it shares a range, unless those are answers themselves.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -30,15 +33,23 @@ const STALL_MAX: Duration = Duration::from_secs(3);
 /// The numbers of the fields behind a liveness message.
 const DISK_FIELD: u32 = 1;
 const LAG_FIELD: u32 = 2;
+const ANSWER_FIELD: u32 = 3;
 /// For so long most peers must disagree with this node's clock before it takes itself out: a single late look proves nothing.
 const CLOCK_SUSPICION: Duration = Duration::from_secs(1);
 /// Bounds below this many nanoseconds are not worth a word.
 const BOUND_WORTH_SAYING: u64 = 5_000_000;
 
+/// The nodes with which this one shares ranges.
+#[derive(Default)]
+struct RangePeers {
+    all: BTreeSet<NodeId>,
+    /// Those that always get heartbeats: one of the two nodes votes in a shared range.
+    voting: BTreeSet<NodeId>,
+}
+
 /// What the task on the main runtime tells the sender.
 struct Shared {
-    /// The nodes with which this one shares ranges.
-    peers: Arc<BTreeSet<NodeId>>,
+    peers: Arc<RangePeers>,
     last_run: Instant,
 }
 
@@ -56,7 +67,7 @@ pub(super) struct LivenessReceiver(pub Arc<Context>);
 impl Handler for LivenessReceiver {
     fn message(&self, from: NodeId, body: Bytes) {
         match decode(&body) {
-            Ok((message, disk, lag)) => {
+            Ok((message, disk, lag, is_answer)) => {
                 if let Some(delta) = &message.closed {
                     for range in self.0.closed.inlet.replaced_by(from, message.incarnation, delta) {
                         self.0.map.read().get(range).inspect(|replica| replica.keep_published());
@@ -64,6 +75,7 @@ impl Handler for LivenessReceiver {
                     self.0.closed.inlet.take(from, message.incarnation, delta);
                 }
                 self.0.lags.note(from, lag);
+                self.0.peers.peer(from).note_answer(is_answer);
                 for event in self.0.peers.heard(from, &message, Instant::now()) {
                     self.0.tell_workers(|| Internal::Peer(from, event));
                 }
@@ -81,20 +93,21 @@ impl Handler for LivenessReceiver {
 }
 
 /// A liveness message with this node's disk report and lag, as far as the cluster version allows them.
-fn encode(ctx: &Context, message: &LivenessMessage) -> Bytes {
+fn encode(ctx: &Context, message: &LivenessMessage, is_answer: bool) -> Bytes {
     let Ok(mut writer) = grown::Writer::new(message, ctx.transport.version().get()) else { return codec::to_bytes(message).into() };
     let lag_ms = u32::try_from(ctx.lags.of(ctx.node).as_millis()).unwrap_or(u32::MAX);
     _ = writer.field(DISK_REPORTS, DISK_FIELD, &ctx.disks.of(ctx.node));
     _ = writer.field(Version::LARGE_CLUSTERS, LAG_FIELD, &lag_ms);
+    _ = writer.field(Version::LARGE_CLUSTERS, ANSWER_FIELD, &is_answer);
     writer.finish().into()
 }
 
-fn decode(bytes: &[u8]) -> postcard::Result<(LivenessMessage, DiskReport, Duration)> {
+fn decode(bytes: &[u8]) -> postcard::Result<(LivenessMessage, DiskReport, Duration, bool)> {
     let (message, mut fields) = grown::read(bytes)?;
-    Ok((message, fields.take(DISK_FIELD)?, Duration::from_millis(fields.take::<u32>(LAG_FIELD)?.into())))
+    Ok((message, fields.take(DISK_FIELD)?, Duration::from_millis(fields.take::<u32>(LAG_FIELD)?.into()), fields.take(ANSWER_FIELD)?))
 }
 
-/// Every interval, sends one small message to each node with which this one shares ranges, and notices those that have fallen silent.
+/// Every interval, sends one small message to each peer that needs one, and notices those that have fallen silent.
 async fn send_heartbeats(ctx: Arc<Context>, shared: Arc<Mutex<Shared>>) {
     let mut ticks = tokio::time::interval(ctx.config.liveness.interval / 2);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -111,22 +124,28 @@ async fn send_heartbeats(ctx: Arc<Context>, shared: Arc<Mutex<Shared>>) {
         };
         if count.is_multiple_of(2) && !is_stalled {
             ctx.closed.feed.advance(ctx.clock.now(), ctx.config.closed_lag, |basis| ctx.peers.lease_end(basis));
-            for node in peers.iter() {
-                let message = ctx.peers.message(*node, now, &ctx.closed, ctx.transport.clock_refused(*node));
-                if let Err(error) = ctx.transport.send(*node, TrafficClass::Control, Service::Liveness, encode(&ctx, &message)) {
-                    tracing::trace!(to = %node, %error, "heartbeat not sent");
-                }
-            }
-            judge_own_clock(&ctx, &peers, now, &mut suspected);
+            peers.all.iter().for_each(|node| send_heartbeat(&ctx, *node, !peers.voting.contains(node), now));
+            judge_own_clock(&ctx, &peers.voting, now, &mut suspected);
         }
         for node in ctx.peers.fallen(now) {
-            if peers.contains(&node) {
+            if peers.voting.contains(&node) {
                 tracing::warn!(node = %ctx.node, peer = %node, "peer has fallen silent");
             } else {
-                tracing::info!(node = %ctx.node, peer = %node, "peer shares no range with this node any more");
+                ctx.peers.peer(node).excuse_silence();
+                tracing::info!(node = %ctx.node, peer = %node, "peer needs no heartbeats from this node any more");
             }
             ctx.tell_workers(|| Internal::Peer(node, PeerEvent::Down));
         }
+    }
+}
+
+fn send_heartbeat(ctx: &Context, node: NodeId, is_answer: bool, now: Instant) {
+    if is_answer && !ctx.peers.peer(node).wants_answer() {
+        return;
+    }
+    let message = ctx.peers.message(node, now, &ctx.closed, ctx.transport.clock_refused(node));
+    if let Err(error) = ctx.transport.send(node, TrafficClass::Control, Service::Liveness, encode(ctx, &message, is_answer)) {
+        tracing::trace!(to = %node, %error, "heartbeat not sent");
     }
 }
 
@@ -134,7 +153,7 @@ async fn send_heartbeats(ctx: Arc<Context>, shared: Arc<Mutex<Shared>>) {
 async fn housekeeping(ctx: Arc<Context>, shared: Arc<Mutex<Shared>>) {
     let mut ticks = tokio::time::interval(ctx.config.liveness.interval);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let (mut bound, mut known) = (BoundWatch::new(&ctx), 0);
+    let (mut bound, mut known) = (BoundWatch::new(&ctx), None);
     loop {
         let due = ticks.tick().await;
         let now = Instant::now();
@@ -146,7 +165,7 @@ async fn housekeeping(ctx: Arc<Context>, shared: Arc<Mutex<Shared>>) {
         ctx.lags.note(ctx.node, now.saturating_duration_since(due));
         arrivals::expire(&ctx);
         // The set of these nodes changes rarely. With many ranges, working it out costs more than sending the messages.
-        let version = ctx.membership.load(Ordering::Relaxed);
+        let version = Some((ctx.membership.load(Ordering::Relaxed), ctx.transport.version().get()));
         if std::mem::replace(&mut known, version) != version {
             let peers = Arc::new(shared_with(&ctx));
             shared.lock().peers = peers;
@@ -224,11 +243,18 @@ impl BoundWatch {
     }
 }
 
-fn shared_with(ctx: &Context) -> BTreeSet<NodeId> {
-    let mut nodes = BTreeSet::new();
+fn shared_with(ctx: &Context) -> RangePeers {
+    // Older binaries expect heartbeats from every replica.
+    let (mut peers, to_all) = (RangePeers::default(), !ctx.transport.version().allows(Version::LARGE_CLUSTERS));
     for handle in ctx.map.read().all() {
-        nodes.extend(handle.descriptor().replicas.iter().map(|replica| replica.node));
+        let descriptor = handle.descriptor();
+        let votes = descriptor.replica_on(ctx.node).is_none_or(|own| own.role.votes());
+        for replica in descriptor.replicas.iter().filter(|replica| replica.node != ctx.node) {
+            peers.all.insert(replica.node);
+            if to_all || votes || replica.role.votes() {
+                peers.voting.insert(replica.node);
+            }
+        }
     }
-    nodes.remove(&ctx.node);
-    nodes
+    peers
 }

@@ -269,6 +269,32 @@ async fn a_replica_that_has_not_heard_of_its_promotion_votes() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn non_voters_exchange_heartbeats_only_when_one_may_lead() {
+    let mut world = World::replicated(33, 5).await;
+    let store = world.store(1).clone();
+    for node in [4, 5] {
+        world.until_done(store.add_non_voter(TABLES, NodeId(node))).await.unwrap();
+    }
+    world.run(Duration::from_secs(2)).await;
+    let hears = |world: &World, node, other| world.store(node).is_live(NodeId(other));
+    assert!(hears(&world, 1, 5) && hears(&world, 5, 2) && !hears(&world, 4, 5) && !hears(&world, 5, 4));
+    // Node 5 misses that node 4 becomes a voter and the leader. The range is quiet when it returns.
+    world.crash(NodeId(5));
+    world.until_done(store.change_replicas(TABLES, Some(NodeId(4)), Some(NodeId(3)))).await.unwrap();
+    world.until_done(store.transfer_lease(TABLES, NodeId(4))).await.unwrap();
+    world.put("\x10a", "1").await;
+    world.run(Duration::from_secs(2)).await;
+    world.start(NodeId(5));
+    world.run(Duration::from_secs(2)).await;
+    assert_eq!(world.get(5, "\x10a").as_deref(), Some("1"));
+    // Node 2 leaves the range, so its silence is no loss for node 5.
+    let leader = world.store(4).clone();
+    world.until_done(leader.change_replicas(TABLES, Some(NodeId(3)), Some(NodeId(2)))).await.unwrap();
+    world.run(Duration::from_secs(2)).await;
+    assert!(!hears(&world, 5, 2) && !world.store(5).is_lost(NodeId(2)));
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_last_voter_starts_again_above_what_the_others_had_promised() {
     let (mut world, before) = shrunk_to_one(32).await;
     meridian_storage::Engine::flush(&*world.nodes[&NodeId(1)].engine).unwrap();
