@@ -247,7 +247,9 @@ pub(crate) fn burden(node: &Candidate) -> u64 {
 
 impl View<'_> {
     fn status(&self, node: NodeId) -> Option<&Candidate> {
-        self.nodes.iter().find(|candidate| candidate.id == node)
+        // A decision looks up each candidate several times. The linear search serves callers of `next_action` whose nodes are not sorted.
+        let sorted = self.nodes.binary_search_by_key(&node, |candidate| candidate.id).ok().map(|at| &self.nodes[at]);
+        sorted.or_else(|| self.nodes.iter().find(|candidate| candidate.id == node))
     }
 
     fn health(&self, node: NodeId) -> Health {
