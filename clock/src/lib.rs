@@ -24,6 +24,8 @@ mod physical;
 pub mod polls;
 #[cfg(test)]
 mod scenarios;
+#[doc(hidden)]
+pub mod sharded;
 mod steady;
 pub mod stop;
 mod task;

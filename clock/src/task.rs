@@ -8,15 +8,15 @@ use std::panic::Location;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use tokio::task::{AbortHandle, JoinHandle};
 
+use crate::sharded::{Sharded, thread_number};
 use crate::{heavy, polls};
 
 /// A handle on the tasks of one node; clones name the same group.
 #[derive(Clone, Debug, Default)]
 pub struct TaskGroup {
-    inner: Arc<Mutex<Inner>>,
+    inner: Arc<Sharded<Inner>>,
 }
 
 #[derive(Debug, Default)]
@@ -41,7 +41,7 @@ impl TaskGroup {
         F: Future + Send + 'static,
         F::Output: Send + 'static,
     {
-        let mut inner = self.inner.lock();
+        let mut inner = self.inner.lock(thread_number());
         let handle = tokio::spawn(heavy::movable(polls::watched(Location::caller(), future)));
         if inner.aborted {
             handle.abort();
@@ -70,10 +70,13 @@ impl TaskGroup {
     }
 
     fn abort_running(&self) -> Vec<AbortHandle> {
-        let mut inner = self.inner.lock();
-        inner.aborted = true;
-        inner.handles.iter().for_each(AbortHandle::abort);
-        std::mem::take(&mut inner.handles)
+        let mut running = Vec::new();
+        for mut inner in self.inner.lock_each() {
+            inner.aborted = true;
+            inner.handles.iter().for_each(AbortHandle::abort);
+            running.append(&mut inner.handles);
+        }
+        running
     }
 }
 
@@ -94,5 +97,22 @@ mod tests {
         has_blocked.await.expect("the task runs");
         group.shutdown().await;
         assert!(task.is_finished());
+    }
+
+    #[tokio::test]
+    async fn an_abort_stops_the_tasks_of_every_thread() {
+        let (group, runtime) = (TaskGroup::new(), tokio::runtime::Handle::current());
+        let spawn_on_new_thread = || {
+            let spawn = || {
+                let _entered = runtime.enter();
+                group.spawn(std::future::ready(()))
+            };
+            std::thread::scope(|scope| scope.spawn(spawn).join().unwrap())
+        };
+        let before = spawn_on_new_thread();
+        group.abort_all();
+        for task in [before, spawn_on_new_thread()] {
+            assert!(task.await.unwrap_err().is_cancelled());
+        }
     }
 }

@@ -158,6 +158,11 @@ mod controls_of_large_clusters {
 
     use super::*;
 
+    #[test]
+    fn fast_path_locks() {
+        assert_needs(Mechanism::FastPathLocks, 1, Overrides { sql: true, ..Overrides::default() }, "index_builds");
+    }
+
     fn outage(nodes: usize, outage: Outage, ranges: usize) -> Overrides {
         Overrides { availability: true, nodes: Some(nodes), outage: Some(outage), ranges: Some(ranges), ..Overrides::default() }
     }

@@ -95,6 +95,7 @@ impl Node {
             owners,
             lease,
             object_locks: GatewayLocks::default(),
+            count_queues: Default::default(),
             transaction_ids: Default::default(),
             waits: Waits::default(),
             unknown_commits: Default::default(),

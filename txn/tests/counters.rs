@@ -116,6 +116,61 @@ async fn many_at_once_and_what_nobody_used() {
     assert_eq!(nodes[0].count(NOBODY, &key(0), &cycle, 1).await.unwrap().unwrap().numbers.first, 1);
 }
 
+/// Four nodes, of which the last holds no replica, and calls that take time.
+async fn remote_gateway(seed: u64) -> (Arc<solo::Cluster>, Vec<Arc<Node>>) {
+    let (host, nodes) = cluster(4, seed);
+    assert_eq!(next(&nodes[3]).await, 1);
+    host.set_network(solo::NetworkFaults { delay_ms_max: 20, ..Default::default() });
+    (host, nodes)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_gateway_combines_unsent_requests_and_keeps_their_order() {
+    let (_host, nodes) = remote_gateway(5).await;
+    let (events, before) = (&AtomicU64::new(0), nodes[3].remote_requests());
+    let client = async |node: &Node| {
+        let mut log = Vec::new();
+        for _ in 0..10 {
+            let begun = events.fetch_add(1, Ordering::Relaxed);
+            let number = next(node).await;
+            log.push(Taken { counter: 0, begun, ended: events.fetch_add(1, Ordering::Relaxed), first: number, last: number });
+        }
+        log
+    };
+    let log = futures::future::join_all((0..65).map(|n| client(&nodes[if n == 0 { 2 } else { 3 }]))).await.concat();
+    assert_eq!(wrong(&log), None);
+    assert_eq!(log.iter().map(|taken| taken.last).max(), Some(651), "no gap");
+    let requests = nodes[3].remote_requests() - before;
+    assert!(requests < 640 / 4, "{requests}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_combined_request_stops_at_the_end_of_the_counter() {
+    let (_host, nodes) = remote_gateway(6).await;
+    let (counter, small) = (key(0), CountRule { max: 21, ..RULE });
+    let grants = futures::future::join_all((0..30).map(|_| nodes[3].count(NOBODY, &counter, &small, 1))).await;
+    let mut numbers: Vec<i64> = grants.into_iter().filter_map(Result::unwrap).map(|grant| grant.numbers.first).collect();
+    numbers.sort_unstable();
+    assert_eq!(numbers, (2..=21).collect::<Vec<_>>());
+}
+
+#[tokio::test(start_paused = true)]
+async fn callers_outlive_the_cancelled_sender_of_their_request() {
+    let (_host, nodes) = remote_gateway(7).await;
+    let call = |_| {
+        let node = nodes[3].clone();
+        tokio::spawn(async move { next(&node).await })
+    };
+    for millis in 1..40 {
+        let mut calls: Vec<_> = (0..12).map(call).collect();
+        tokio::time::sleep(Duration::from_millis(millis)).await;
+        // Four calls go alone, and the fifth sends the request of the rest.
+        calls.remove(4).abort();
+        let numbers = tokio::time::timeout(Duration::from_millis(500), futures::future::try_join_all(calls)).await.unwrap().unwrap();
+        assert_eq!(numbers.iter().collect::<std::collections::BTreeSet<_>>().len(), 11);
+    }
+}
+
 /// Numbers that somebody got, and when.
 #[derive(Clone, Copy, Debug)]
 struct Taken {

@@ -20,4 +20,5 @@ mod protect;
 mod row_locks;
 mod session_locks;
 mod spill;
+mod table_locks;
 mod unused_caches;

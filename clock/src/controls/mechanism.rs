@@ -70,6 +70,8 @@ pub enum Mechanism {
     ExchangeEnd,
     /// R7: a READ COMMITTED statement validates the rows under the buffered writes that it reads. Off: only the commit does.
     OverlaidRows,
+    /// G6: weak locks move from the fast path into the lock table before a global lock enters it. Off: that lock does not see them.
+    FastPathLocks,
 }
 
 impl Mechanism {
@@ -105,6 +107,7 @@ impl Mechanism {
         Mechanism::PageFence,
         Mechanism::ExchangeEnd,
         Mechanism::OverlaidRows,
+        Mechanism::FastPathLocks,
     ];
 
     /// All of them.

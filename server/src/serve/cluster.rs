@@ -122,6 +122,7 @@ pub(super) fn store(options: &ServeOptions, snapshot_rate_mib: u64, memtable_byt
     let defaults = StoreConfig::default();
     let most = options.member.as_ref().map_or(0, |member| member.cluster.range_max_requests);
     StoreConfig {
+        workers: std::thread::available_parallelism().map_or(0, usize::from).max(defaults.workers),
         range_max_bytes: store.range_max_mib << 20,
         // Larger memtables help only if the log does not flush them early. A range's log should stay well below the size of its snapshot.
         flush_log_bytes: (memtable_bytes as u64 / 3).min((store.range_max_mib << 20) / 4).max(defaults.flush_log_bytes),

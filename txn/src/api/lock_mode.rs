@@ -62,7 +62,7 @@ impl LockMode {
 }
 
 /// A lock on an object. The caller chooses the names of objects; the empty name is reserved.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ObjectLock {
     /// The object's name.
     pub object: Key,

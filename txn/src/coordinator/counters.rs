@@ -22,6 +22,23 @@ pub(crate) async fn count(
     rule: &CountRule,
     wanted: u64,
 ) -> Result<Option<Grant>, KvError> {
+    let request = |wanted| request_numbers(gateway, session, key, rule, wanted);
+    if wanted == 1
+        && gateway.router.leaseholders().serving(key).is_none()
+        && let Some(grant) = Box::pin(gateway.count_queues.next(key, rule, request)).await?
+    {
+        return Ok(Some(grant));
+    }
+    request(wanted).await
+}
+
+async fn request_numbers(
+    gateway: &Arc<Gateway>,
+    session: SessionId,
+    key: &Key,
+    rule: &CountRule,
+    wanted: u64,
+) -> Result<Option<Grant>, KvError> {
     let (taker, response) = ask(gateway, session, key, Request::Count { key: key.clone(), rule: *rule, wanted }).await?;
     let trips = gateway.router.distance_of(key);
     let Response::Counted(counted) = response else { return Err(unexpected(&response)) };

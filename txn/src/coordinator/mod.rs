@@ -28,6 +28,7 @@
 //! | `trips`, `waits` | the trips that the transaction waits for; the gateway's totals |
 //! | `forwarding`, `range_groups` | whether another node leads its first rows; which ranges transactions use together |
 //! | `counters`, `fill` | numbers of counters and entries of a new index, both outside of transactions |
+//! | `count_queues` | combines requests for the numbers of remote counters |
 //! | `backup` | versions for backups and rows of restores, also outside of transactions |
 //! | `session_locks` | locks that outlive transactions |
 //! | `object_locks` | the gateway's lease, and locks on tables |
@@ -43,6 +44,7 @@ mod change_records;
 mod changed_rows;
 mod commit;
 mod constraint_reads;
+mod count_queues;
 pub(crate) mod counters;
 mod fetch;
 pub(crate) mod fill;
@@ -135,6 +137,7 @@ pub(crate) struct Gateway {
     pub owners: AtomicU32,
     pub lease: Arc<OwnersLease>,
     pub object_locks: GatewayLocks,
+    pub count_queues: count_queues::CountQueues,
     pub notifications: Notifications,
     /// Locked after the lock table.
     pub transaction_ids: Mutex<transaction_ids::IdTable>,

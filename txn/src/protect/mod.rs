@@ -54,6 +54,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use meridian_clock::controls::{self, Control};
+use meridian_clock::sharded::{Sharded, thread_number};
 use meridian_clock::{Clock, ClockInterval, Timestamp};
 use meridian_replication::api::{NodeId, SystemError, SystemKv};
 use meridian_storage::key::CLUSTER_PREFIX;
@@ -143,11 +144,9 @@ struct Held {
     until: Timestamp,
 }
 
-/// The open snapshots of a node, and what it holds for them.
+/// What a node holds for its open snapshots.
 #[derive(Debug, Default)]
 struct State {
-    /// How many transactions read at each timestamp.
-    open: BTreeMap<Timestamp, usize>,
     held: Option<Held>,
     /// A row of this process may be there.
     stored: bool,
@@ -164,12 +163,13 @@ impl State {
     }
 
     /// The row to write now (`Some(None)`: to remove), if there is something to do. The floor is raised already.
-    fn plan(&mut self, rules: &Rules, now: ClockInterval) -> Option<Option<Row>> {
+    /// `oldest_from` gives the oldest open snapshot at or above a timestamp.
+    fn plan(&mut self, rules: &Rules, now: ClockInterval, oldest_from: impl FnOnce(Timestamp) -> Option<Timestamp>) -> Option<Option<Row>> {
         // What is older than this is lost, or given up.
         let by_age = now.latest.minus(rules.ttl);
         let reach = self.held(now).map_or(by_age, |held| held.floor.min(by_age)).max(now.latest.minus(rules.age_max));
         let old = |at: &Timestamp| *at < now.latest.minus(rules.ttl / 2) && rules.age_max > rules.ttl;
-        let Some(oldest) = self.open.range(reach..).next().map(|(at, _)| *at).filter(old) else {
+        let Some(oldest) = oldest_from(reach).filter(old) else {
             self.held = None;
             return self.stored.then_some(None);
         };
@@ -214,7 +214,10 @@ pub(crate) struct Protection {
     rules: Rules,
     /// Versions below may have been collected under a shorter TTL.
     collected_below: Timestamp,
+    /// Locked before `open`.
     state: Mutex<State>,
+    /// How many transactions read at each timestamp, by the thread that began them.
+    open: Sharded<BTreeMap<Timestamp, usize>>,
     /// A snapshot has just been opened that will not wait for the next look.
     urgent: Notify,
     /// The horizon of the last collection on this node (raw); 0: none yet.
@@ -224,17 +227,26 @@ pub(crate) struct Protection {
 impl Protection {
     /// With nothing open.
     pub fn new(rules: Rules, collected_below: Timestamp) -> Arc<Self> {
-        Arc::new(Protection { rules, collected_below, state: Mutex::default(), urgent: Notify::new(), horizon: AtomicU64::new(0) })
+        let (state, open) = Default::default();
+        Arc::new(Protection { rules, collected_below, state, open, urgent: Notify::new(), horizon: AtomicU64::new(0) })
     }
 
     /// A transaction begins that reads at `at`; `latest` is the present.
     pub fn open(self: &Arc<Self>, at: Timestamp, latest: Timestamp) -> Open {
-        *self.state.lock().open.entry(at).or_default() += 1;
+        let shard = thread_number();
+        *self.open.lock(shard).entry(at).or_default() += 1;
         let expires = latest.minus(self.rules.ttl);
         if at >= expires && at < expires.plus(self.rules.look_every() * 2) {
             self.urgent.notify_one();
         }
-        Open { of: self.clone(), at }
+        Open { of: self.clone(), shard, at }
+    }
+
+    /// The oldest open snapshot at or above `from`.
+    fn oldest_from(&self, from: Timestamp) -> Option<Timestamp> {
+        // All shards at once: a cursor may take over the snapshot of its statement in another shard.
+        let shards: Vec<_> = self.open.lock_each().collect();
+        shards.iter().filter_map(|open| open.range(from..).next().map(|(at, _)| *at)).min()
     }
 
     /// Whether what was read at `at` is what was there then. `now` is to be taken after the answer has come.
@@ -322,7 +334,8 @@ impl Keeper {
     async fn look(&mut self) -> Result<(), SystemError> {
         for _ in 0..TRIES_MAX {
             let rules = &self.protection.rules;
-            let Some(row) = self.protection.state.lock().plan(rules, self.clock.now()) else { return Ok(()) };
+            let oldest_from = |from| self.protection.oldest_from(from);
+            let Some(row) = self.protection.state.lock().plan(rules, self.clock.now(), oldest_from) else { return Ok(()) };
             let (stored, new) = match self.known.take() {
                 Some(stored) => (stored, row.map(|row| row.encode())),
                 None => (self.kv.get(self.key.clone()).await?, row.map(|row| row.encode())),
@@ -341,22 +354,23 @@ impl Keeper {
 #[derive(Debug)]
 pub(crate) struct Open {
     of: Arc<Protection>,
+    shard: usize,
     at: Timestamp,
 }
 
 impl Open {
     /// The transaction reads at `at` from here on.
     pub fn move_to(&mut self, at: Timestamp) {
-        let mut state = self.of.state.lock();
-        close(&mut state.open, self.at);
-        *state.open.entry(at).or_default() += 1;
+        let mut open = self.of.open.lock(self.shard);
+        close(&mut open, self.at);
+        *open.entry(at).or_default() += 1;
         self.at = at;
     }
 }
 
 impl Drop for Open {
     fn drop(&mut self) {
-        close(&mut self.of.state.lock().open, self.at);
+        close(&mut self.of.open.lock(self.shard), self.at);
     }
 }
 

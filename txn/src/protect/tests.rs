@@ -132,22 +132,19 @@ impl World {
         let ago = if self.rng.random_bool(0.4) { self.rng.random_range(0..3000) } else { 0 };
         let at = latest.minus(Duration::from_millis(ago));
         self.nodes[node].open.push(at);
-        *self.nodes[node].state.open.entry(at).or_default() += 1;
     }
 
     fn close(&mut self, node: usize) {
-        if let Some(at) = self.nodes[node].open.pop() {
-            close(&mut self.nodes[node].state.open, at);
-        }
+        self.nodes[node].open.pop();
     }
 
     /// One step of the keeper: plan, arrive, hear of it or not.
     fn write(&mut self, node: usize) {
         let now = self.clock(node);
         let Some(mut write) = self.nodes[node].under_way.take() else {
-            let state = &mut self.nodes[node].state;
+            let Node { state, open, .. } = &mut self.nodes[node];
             let floor = state.held.map(|held| held.floor);
-            let Some(row) = state.plan(&RULES, now) else { return };
+            let Some(row) = state.plan(&RULES, now, |from| open.iter().copied().filter(|at| *at >= from).min()) else { return };
             if self.broken == Broken::FloorAfterWrite
                 && let (Some(held), Some(floor)) = (&mut state.held, floor)
             {
@@ -239,7 +236,6 @@ impl World {
             self.tally.refused += 1;
             if self.rng.random_bool(0.2) {
                 self.nodes[node].open.retain(|other| *other != at);
-                self.nodes[node].state.open.remove(&at);
             }
             return;
         }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use meridian_replication::api::{NodeId, RangeDescriptor, RangeId};
 use meridian_storage::Key;
@@ -9,7 +10,7 @@ use rustc_hash::FxHashMap;
 
 use super::voters;
 
-/// Descriptors kept; beyond that the cache starts afresh.
+/// Descriptors kept. Beyond that, each new one evicts one that was not used lately (the CLOCK algorithm).
 const RANGES_MAX: usize = 100_000;
 
 /// A range as cached.
@@ -34,10 +35,29 @@ impl Cached {
     }
 }
 
+#[derive(Debug)]
+struct Slot {
+    cached: Cached,
+    /// A lookup has found it since the clock hand last passed.
+    is_used: AtomicBool,
+}
+
+impl Slot {
+    fn hit(&self) -> Cached {
+        // Most hits only read, so that cores share the cache line.
+        if !self.is_used.load(Ordering::Relaxed) {
+            self.is_used.store(true, Ordering::Relaxed);
+        }
+        self.cached.clone()
+    }
+}
+
 /// Descriptors by end key.
 #[derive(Debug, Default)]
 pub(super) struct RangeCache {
-    by_end: BTreeMap<Key, Cached>,
+    by_end: BTreeMap<Key, Slot>,
+    /// The end key at which the search for an unused descriptor goes on.
+    hand: Key,
     ends: FxHashMap<RangeId, Key>,
     /// Up to which generation descriptors of a range have led nowhere.
     refuted: FxHashMap<RangeId, u64>,
@@ -46,14 +66,14 @@ pub(super) struct RangeCache {
 impl RangeCache {
     /// The range that holds `key`, if cached.
     pub fn get(&self, key: &[u8]) -> Option<Cached> {
-        let (_, cached) = self.by_end.range::<[u8], _>((std::ops::Bound::Excluded(key), std::ops::Bound::Unbounded)).next()?;
-        cached.descriptor.span.contains(key).then(|| cached.clone())
+        let (_, slot) = self.by_end.range::<[u8], _>((std::ops::Bound::Excluded(key), std::ops::Bound::Unbounded)).next()?;
+        slot.cached.descriptor.span.contains(key).then(|| slot.hit())
     }
 
     /// The range that holds the keys right below `end`, if cached.
     pub fn below(&self, end: &[u8]) -> Option<Cached> {
-        let (_, cached) = self.by_end.range::<[u8], _>((std::ops::Bound::Included(end), std::ops::Bound::Unbounded)).next()?;
-        (cached.descriptor.span.start[..] < *end).then(|| cached.clone())
+        let (_, slot) = self.by_end.range::<[u8], _>((std::ops::Bound::Included(end), std::ops::Bound::Unbounded)).next()?;
+        (slot.cached.descriptor.span.start[..] < *end).then(|| slot.hit())
     }
 
     /// Learns what somebody near has heard of a range, and who leads it if he knows, unless that has led nowhere before.
@@ -86,38 +106,33 @@ impl RangeCache {
 
     /// Whether nobody has said who leads a range.
     pub fn is_guess(&self, range: RangeId) -> bool {
-        self.ends.get(&range).and_then(|end| self.by_end.get(end)).is_some_and(|cached| cached.leaseholder.is_none())
+        self.ends.get(&range).and_then(|end| self.by_end.get(end)).is_some_and(|slot| slot.cached.leaseholder.is_none())
     }
 
     /// The node to ask about a range.
     pub fn target_of(&self, range: RangeId) -> Option<NodeId> {
-        self.by_end.get(self.ends.get(&range)?)?.target()
+        self.by_end.get(self.ends.get(&range)?)?.cached.target()
     }
 
     fn of_range(&mut self, range: RangeId) -> Option<&mut Cached> {
-        self.by_end.get_mut(self.ends.get(&range)?)
+        self.by_end.get_mut(self.ends.get(&range)?).map(|slot| &mut slot.cached)
     }
 
     /// Learns a descriptor; what it overlaps is older or goes too, unless it is of the same range and newer.
     pub fn insert(&mut self, descriptor: &RangeDescriptor) {
         let mut leaseholder = None;
         if let Some(end) = self.ends.get(&descriptor.id)
-            && let Some(old) = self.by_end.get(end)
+            && let Some(Slot { cached: old, .. }) = self.by_end.get(end)
         {
             if old.descriptor.generation > descriptor.generation {
                 return;
             }
             leaseholder = old.leaseholder;
         }
-        if self.by_end.len() >= RANGES_MAX {
-            self.by_end.clear();
-            self.ends.clear();
-            self.refuted.clear();
-        }
         let overlapping: Vec<Key> = self
             .by_end
             .range::<[u8], _>((std::ops::Bound::Excluded(&descriptor.span.start[..]), std::ops::Bound::Unbounded))
-            .take_while(|(_, c)| c.descriptor.span.start < descriptor.span.end)
+            .take_while(|(_, slot)| slot.cached.descriptor.span.start < descriptor.span.end)
             .map(|(end, _)| end.clone())
             .collect();
         for end in overlapping {
@@ -126,14 +141,26 @@ impl RangeCache {
         if let Some(end) = self.ends.get(&descriptor.id).cloned() {
             self.remove(&end);
         }
+        if self.by_end.len() >= RANGES_MAX {
+            self.evict_unused();
+        }
         self.ends.insert(descriptor.id, descriptor.span.end.clone());
         let cached = Cached { descriptor: Arc::new(descriptor.clone()), leaseholder, likely: None, tries: 0 };
-        self.by_end.insert(descriptor.span.end.clone(), cached);
+        self.by_end.insert(descriptor.span.end.clone(), Slot { cached, is_used: AtomicBool::new(true) });
+    }
+
+    fn evict_unused(&mut self) {
+        let mut round = self.by_end.range(self.hand.clone()..).chain(&self.by_end).chain(&self.by_end);
+        let unused = round.find(|(_, slot)| !slot.is_used.swap(false, Ordering::Relaxed)).map(|(end, _)| end.clone());
+        if let Some(end) = unused {
+            self.remove(&end);
+            self.hand = end;
+        }
     }
 
     fn remove(&mut self, end: &Key) {
         if let Some(old) = self.by_end.remove(end) {
-            self.ends.remove(&old.descriptor.id);
+            self.ends.remove(&old.cached.descriptor.id);
         }
     }
 
@@ -145,6 +172,10 @@ impl RangeCache {
     }
 
     fn refute(&mut self, descriptor: &RangeDescriptor) {
+        if self.refuted.len() >= RANGES_MAX {
+            // A forgotten refutation costs one more redirect.
+            self.refuted.clear();
+        }
         self.refuted.insert(descriptor.id, descriptor.generation);
         self.remove(&descriptor.span.end);
     }
@@ -194,6 +225,18 @@ mod tests {
         cache.next_target(RangeId(2));
         assert_ne!(cache.get(b"q").and_then(|c| c.target()), first);
         assert!(cache.get(b"z").is_none());
+    }
+
+    #[test]
+    fn a_full_cache_keeps_the_ranges_in_use() {
+        let key = |n: usize| Key::from(n.to_be_bytes().to_vec());
+        let nth = |n: usize| RangeDescriptor { span: Span::new(key(n), key(n + 1)), ..range(n as u64, "", "", 1) };
+        let (mut cache, hot) = (RangeCache::default(), key(RANGES_MAX / 2));
+        for n in 0..3 * RANGES_MAX {
+            cache.insert(&nth(n));
+            assert!(n < RANGES_MAX / 2 || cache.get(&hot).is_some(), "after {n}");
+            assert_eq!([cache.by_end.len(), cache.ends.len()], [RANGES_MAX.min(n + 1); 2]);
+        }
     }
 
     #[test]

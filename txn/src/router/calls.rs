@@ -24,7 +24,7 @@ impl Router {
     /// The route to `key` for a gateway that sends no request along it, and so gets no redirect. A request without effect takes the place of one.
     pub(crate) async fn confirmed_route(self: &Arc<Self>, key: &Key) -> Result<Route, KvError> {
         let route = self.route(key).await?;
-        let is_guess = !route.is_local() && self.cache.lock().is_guess(route.range);
+        let is_guess = !route.is_local() && self.cache.read().is_guess(route.range);
         if is_guess {
             self.ask_leaseholder(key, &route).await;
             let looked_up = route.looked_up.and(self.distance(&route));
@@ -44,9 +44,9 @@ impl Router {
         let header = Header { attempt: attempt::make(self.node, Timestamp::ZERO, 0), read_ts: Timestamp::ZERO };
         let batch = Batch { range: route.range, header, request: Request::Release { key: key.clone() }, forward: false };
         let answer = self.call_replica(node, batch).await;
-        let is_guess = self.cache.lock().is_guess(route.range);
+        let is_guess = self.cache.read().is_guess(route.range);
         match answer {
-            Ok(Ok(_)) if is_guess => self.cache.lock().redirect(route.range, Some(node)),
+            Ok(Ok(_)) if is_guess => self.cache.write().redirect(route.range, Some(node)),
             Ok(Ok(_)) => {}
             Ok(Err(refusal)) => _ = self.refused(route, &header, refusal).await,
             Err(error) => _ = self.not_reached(route, error),

@@ -104,7 +104,7 @@ impl Router {
         request: Request,
         mapping: Bytes,
     ) -> Result<(Response, Rows), SendError> {
-        if self.cache.lock().is_guess(route.range) {
+        if self.cache.read().is_guess(route.range) {
             return Ok((self.send(route, header, request).await?, Vec::new()));
         }
         let batch = Batch { range: route.range, header: *header, request, forward: false };

@@ -12,7 +12,7 @@ impl Router {
     pub(crate) fn report_groups(&self, groups: impl Iterator<Item = (RangeId, u64)>) {
         let mut by_node: BTreeMap<NodeId, Vec<(RangeId, u64)>> = BTreeMap::new();
         for (range, requests) in groups {
-            let leaseholder = self.leaseholders.by_id(range).map(|_| self.node).or_else(|| self.cache.lock().target_of(range));
+            let leaseholder = self.leaseholders.by_id(range).map(|_| self.node).or_else(|| self.cache.read().target_of(range));
             leaseholder.into_iter().for_each(|node| by_node.entry(node).or_default().push((range, requests)));
         }
         for (node, requests) in by_node {

@@ -75,7 +75,7 @@ impl Router {
             let page = self.page_from(addressing_from(&from), PAGE).await?;
             let Some(last) = page.last() else { return Ok(()) };
             from = last.span.end.to_vec();
-            page.iter().for_each(|descriptor| self.cache.lock().insert(descriptor));
+            page.iter().for_each(|descriptor| self.cache.write().insert(descriptor));
             if from[..] >= span.end[..] {
                 return Ok(());
             }
@@ -120,7 +120,7 @@ impl Router {
         }
         let first = self.directory.first_range()?;
         let node = *voters(&first).first()?;
-        self.cache.lock().insert(&first);
+        self.cache.write().insert(&first);
         self.route_now(&span.start).or(Some(Route {
             range: first.id,
             span: first.span.clone(),

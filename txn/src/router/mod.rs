@@ -43,6 +43,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
+use meridian_clock::sharded::ReadMostly;
 use meridian_clock::{Clock, Entropy, Rng, TaskGroup, Timestamp};
 use meridian_replication::api::{Directory, NodeId, NodeInfo, NotLeaseholder, RangeDescriptor, RangeHost, RangeId, RangeReplica};
 use meridian_replication::transport::{Transport, TransportError};
@@ -160,7 +161,7 @@ impl Backoff {
             sleep(NEWS_CHECK).await;
         }
         if waited && let Some(leader) = router.leader_of(&*replica) {
-            router.cache.lock().redirect(range, Some(leader));
+            router.cache.write().redirect(range, Some(leader));
             return Ok(());
         }
         self.pause(router, what).await
@@ -176,7 +177,7 @@ pub struct Router {
     leaseholders: Arc<Leaseholders>,
     host: Arc<dyn RangeHost>,
     directory: Arc<dyn Directory>,
-    cache: Mutex<RangeCache>,
+    cache: ReadMostly<RangeCache>,
     /// Reads that replicas on this node answered without their leaseholder.
     pub(crate) follower_reads: AtomicU64,
     /// Messages with requests for ranges led by other nodes.
@@ -227,7 +228,7 @@ impl Router {
             leaseholders: parts.leaseholders,
             host: parts.host,
             directory: parts.directory,
-            cache: Mutex::new(RangeCache::default()),
+            cache: ReadMostly::default(),
             follower_reads: AtomicU64::new(0),
             remote_requests: AtomicU64::new(0),
             call_handler: Mutex::default(),
@@ -257,7 +258,7 @@ impl Router {
         if let Some(state) = self.leaseholders.serving(key) {
             return Some(Route { range: state.id, span: span_of(&state), looked_up: Trips::default(), target: Target::Local(state) });
         }
-        let cached = self.cache.lock().get(key)?;
+        let cached = self.cache.read().get(key)?;
         let mut node = cached.target()?;
         if node == self.node {
             // This node was named as the leaseholder but does not serve the range (yet): ask the other replicas in turn.
@@ -275,15 +276,15 @@ impl Router {
             if let Some(state) = self.leaseholders.serving_below(end) {
                 return Ok(Route { range: state.id, span: span_of(&state), looked_up: Trips::default(), target: Target::Local(state) });
             }
-            if self.cache.lock().below(end).is_none() {
+            if self.cache.read().below(end).is_none() {
                 self.load_ranges_if_cut_off(|span| span.start < *end && span.end >= *end).await;
             }
-            let start = self.cache.lock().below(end).map(|c| c.descriptor.span.start.clone());
+            let start = self.cache.read().below(end).map(|c| c.descriptor.span.start.clone());
             if let Some(start) = start {
                 return self.route(&start).await;
             }
             match self.lookup_below(end).await {
-                Ok(Some(descriptor)) => self.cache.lock().insert(&descriptor),
+                Ok(Some(descriptor)) => self.cache.write().insert(&descriptor),
                 Ok(None) => {}
                 Err(e) => tracing::debug!(error = %e, "range lookup"),
             }
@@ -310,7 +311,7 @@ impl Router {
             match self.lookup(key).await {
                 Ok(Some(descriptor)) => {
                     let likely = self.likely_leader(&descriptor);
-                    let mut cache = self.cache.lock();
+                    let mut cache = self.cache.write();
                     cache.insert(&descriptor);
                     cache.guess_leader(descriptor.id, likely);
                 }
@@ -323,7 +324,7 @@ impl Router {
             // A replica on this node knows its range even if nobody answers; its leader may be about to be elected.
             if let Some(replica) = self.host.replica_for_key(key) {
                 let leader = replica.lease().err().and_then(|e| e.leader);
-                let mut cache = self.cache.lock();
+                let mut cache = self.cache.write();
                 cache.insert(&replica.descriptor());
                 cache.redirect(replica.range_id(), leader);
             }
@@ -392,7 +393,7 @@ impl Router {
                 self.remote_requests.fetch_add(1, Ordering::Relaxed);
                 let to = self.way_to(route, *node);
                 // The leader is only guessed. So a plain read asks the node to pass the request on if it does not lead.
-                let guessed = to == *node && near::is_plain(&request) && self.cache.lock().is_guess(route.range);
+                let guessed = to == *node && near::is_plain(&request) && self.cache.read().is_guess(route.range);
                 let batch = Batch { range: route.range, header: *header, request, forward: guessed || to != *node };
                 match Box::pin(self.call_replica(to, batch)).await {
                     Ok(answer) => {
@@ -416,9 +417,9 @@ impl Router {
 
     /// Learns from a call that has failed.
     fn not_reached(&self, route: &Route, error: SendError) -> SendError {
-        let cached = self.cache.lock().get(&route.span.start);
+        let cached = self.cache.read().get(&route.span.start);
         self.links.check(cached.map(|cached| voters(&cached.descriptor)).unwrap_or_default());
-        self.cache.lock().next_target(route.range);
+        self.cache.write().next_target(route.range);
         self.renew_behind(route);
         error
     }
@@ -434,7 +435,7 @@ impl Router {
                 SendError::Stale
             }
             Refusal::Mismatch(descriptors) => {
-                let mut cache = self.cache.lock();
+                let mut cache = self.cache.write();
                 cache.evict(&route.span.start);
                 for descriptor in &descriptors {
                     cache.insert(descriptor);
@@ -453,7 +454,7 @@ impl Router {
 
     /// Learns from a node that does not lead the range.
     fn redirected(&self, route: &Route, refusal: &NotLeaseholder) {
-        let mut cache = self.cache.lock();
+        let mut cache = self.cache.write();
         // The answer names this node as the leader. Then its own replica knows best what the range is by now. If that replica does not have the key,
         // the descriptor that led here is outdated.
         if (route.is_local() || refusal.leader == Some(self.node))
@@ -469,7 +470,7 @@ impl Router {
         if !self.links.is_unreached(leader) || self.links.relay_to(leader).is_some() {
             return leader;
         }
-        let Some(cached) = self.cache.lock().get(&route.span.start) else { return leader };
+        let Some(cached) = self.cache.read().get(&route.span.start) else { return leader };
         let mut others: Vec<NodeId> = voters(&cached.descriptor);
         others.retain(|n| *n != leader && *n != self.node && !self.links.is_unreached(*n));
         if others.is_empty() { leader } else { others[cached.tries as usize % others.len()] }
@@ -674,7 +675,7 @@ impl Router {
             let route = self.route(&at).await?;
             let (descriptor, node) = match &route.target {
                 Target::Local(state) => ((*state.replica.descriptor()).clone(), Some(self.node)),
-                Target::Remote(node) => match self.cache.lock().get(&at) {
+                Target::Remote(node) => match self.cache.read().get(&at) {
                     Some(cached) => ((*cached.descriptor).clone(), Some(*node)),
                     None => continue,
                 },

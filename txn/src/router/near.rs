@@ -177,7 +177,7 @@ impl Router {
         if self.host.replica_for_key(&route.span.start).is_some() {
             return None;
         }
-        let descriptor = self.cache.lock().get(&route.span.start)?.descriptor.clone();
+        let descriptor = self.cache.read().get(&route.span.start)?.descriptor.clone();
         let nodes = self.directory.nodes();
         let region = |node: NodeId| nodes.iter().find(|n| n.id == node).and_then(|n| n.locality.tier("region"));
         let ours = region(self.node)?;

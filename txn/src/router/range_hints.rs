@@ -31,7 +31,7 @@ impl Router {
         if let Some(replica) = self.host.replica_for_key(key)
             && let Some(leader) = self.leader_of(&*replica).filter(|leader| *leader != self.node)
         {
-            self.cache.lock().insert_hint(&replica.descriptor(), Some(leader));
+            self.cache.write().insert_hint(&replica.descriptor(), Some(leader));
             return Trips::default();
         }
         let Some((descriptor, taken)) = self.addressed_nearby(key).await else {
@@ -39,7 +39,7 @@ impl Router {
             return Trips::default();
         };
         let likely = self.likely_leader(&descriptor);
-        let mut cache = self.cache.lock();
+        let mut cache = self.cache.write();
         cache.insert_hint(&descriptor, None);
         cache.guess_leader(descriptor.id, likely);
         taken
@@ -84,7 +84,7 @@ impl Router {
                 Ok(Err(Refusal::NotLeaseholder(refusal))) => refusal.leader,
                 Ok(Err(_)) | Err(_) => None,
             };
-            let mut cache = me.cache.lock();
+            let mut cache = me.cache.write();
             // Others ask the same at the same time. What is known already is no try in vain.
             if leader.is_some() && cache.is_guess(range) {
                 cache.redirect(range, leader);

@@ -63,7 +63,7 @@ impl Router {
     pub(super) async fn load_ranges_if_cut_off(&self, is_wanted: impl Fn(&Span) -> bool) {
         if self.is_cut_off() {
             let replicas = self.replicas_of_neighbours().await.into_iter().chain(self.closed_timestamps());
-            replicas.filter(|(range, _)| is_wanted(&range.span)).for_each(|(range, _)| self.cache.lock().insert(&range));
+            replicas.filter(|(range, _)| is_wanted(&range.span)).for_each(|(range, _)| self.cache.write().insert(&range));
         }
     }
 

@@ -22,9 +22,10 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use meridian_clock::controls::Mechanism;
+use meridian_clock::sharded::Sharded;
 use meridian_storage::Key;
 use meridian_storage::mvcc::AttemptId;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use smallvec::SmallVec;
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -89,47 +90,20 @@ impl Entry {
     }
 }
 
-/// Attempts by id, and those of each session.
+/// What is known of sessions.
 #[derive(Debug, Default)]
-struct Attempts {
-    by_id: BTreeMap<AttemptId, Entry>,
-    by_session: BTreeMap<SessionId, SmallVec<[AttemptId; 2]>>,
+struct Sessions {
+    attempts: BTreeMap<SessionId, SmallVec<[AttemptId; 2]>>,
     /// Sessions that wait for so long before they send probes.
     deadlock_timeouts: BTreeMap<SessionId, Duration>,
-}
-
-impl Attempts {
-    fn enter(&mut self, attempt: AttemptId, session: SessionId) -> Arc<Live> {
-        let entry = self.by_id.entry(attempt).or_default();
-        if session != SessionId::NONE && entry.session == SessionId::NONE {
-            entry.session = session;
-            self.by_session.entry(session).or_default().push(attempt);
-        }
-        entry.live.clone()
-    }
-
-    fn leave(&mut self, attempt: AttemptId) {
-        let Some(entry) = self.by_id.remove(&attempt) else { return };
-        if let Some(of_session) = self.by_session.get_mut(&entry.session) {
-            of_session.retain(|a| *a != attempt);
-            if of_session.is_empty() {
-                self.by_session.remove(&entry.session);
-            }
-        }
-    }
-
-    /// The attempts of the session that runs `attempt`, that one first.
-    fn one_session(&self, attempt: AttemptId) -> impl Iterator<Item = &Entry> {
-        let own = self.by_id.get(&attempt);
-        let others = own.and_then(|e| self.by_session.get(&e.held_by()?)).into_iter().flatten();
-        own.into_iter().chain(others.filter(move |a| **a != attempt).filter_map(|a| self.by_id.get(a)).filter(|e| !e.is_decided))
-    }
 }
 
 /// The live attempts of one node.
 #[derive(Debug, Default)]
 pub struct Registry {
-    attempts: Mutex<Attempts>,
+    /// A shard of these is locked before one of `sessions`.
+    attempts: Sharded<BTreeMap<AttemptId, Entry>>,
+    sessions: Sharded<Sessions>,
     pub(crate) lock_waits: LockWaits,
     router: OnceLock<Weak<Router>>,
 }
@@ -143,36 +117,80 @@ impl Registry {
         self.router.get().and_then(Weak::upgrade)
     }
 
+    fn attempts(&self, attempt: AttemptId) -> MutexGuard<'_, BTreeMap<AttemptId, Entry>> {
+        self.attempts.lock(attempt.0 as usize)
+    }
+
+    fn sessions(&self, session: SessionId) -> MutexGuard<'_, Sessions> {
+        self.sessions.lock(session.0.unsigned_abs() as usize)
+    }
+
+    /// The session that must go on before `attempt` can release its locks.
+    fn held_by(&self, attempt: AttemptId) -> Option<SessionId> {
+        self.attempts(attempt).get(&attempt).and_then(Entry::held_by)
+    }
+
+    /// The other attempts of the session that runs `attempt`.
+    fn siblings(&self, attempt: AttemptId) -> SmallVec<[AttemptId; 2]> {
+        let session = self.held_by(attempt);
+        let mut all = session.and_then(|session| self.sessions(session).attempts.get(&session).cloned()).unwrap_or_default();
+        // Once the attempt is decided, the session's next one may have entered the list.
+        let is_current = self.held_by(attempt) == session;
+        all.retain(|other| is_current && *other != attempt && self.held_by(*other) == session);
+        all
+    }
+
+    /// The attempts for which this one itself waits.
+    fn own_waits(&self, attempt: AttemptId) -> Vec<AttemptId> {
+        let attempts = self.attempts(attempt);
+        let waits = attempts.get(&attempt).into_iter().flat_map(|entry| entry.waits.values());
+        waits.filter(|(at, _)| at.elapsed() < WAIT_STALE).flat_map(|(_, holders)| holders.iter().copied()).collect()
+    }
+
     /// From here on others may find `attempt` in their way.
     pub(crate) fn enter(&self, attempt: AttemptId, session: SessionId) -> Arc<Live> {
-        self.attempts.lock().enter(attempt, session)
+        let mut attempts = self.attempts(attempt);
+        let entry = attempts.entry(attempt).or_default();
+        if session != SessionId::NONE && entry.session == SessionId::NONE {
+            entry.session = session;
+            self.sessions(session).attempts.entry(session).or_default().push(attempt);
+        }
+        entry.live.clone()
     }
 
     /// The session that the attempt belongs to.
     pub(crate) fn session_of(&self, attempt: AttemptId) -> SessionId {
-        self.attempts.lock().by_id.get(&attempt).map_or(SessionId::NONE, |e| e.session)
+        self.attempts(attempt).get(&attempt).map_or(SessionId::NONE, |e| e.session)
     }
 
     /// The outcome of `attempt` is decided, and its intents are resolved in the background.
     pub(crate) fn decide(&self, attempt: AttemptId) {
-        if let Some(entry) = self.attempts.lock().by_id.get_mut(&attempt) {
+        if let Some(entry) = self.attempts(attempt).get_mut(&attempt) {
             entry.is_decided = !Mechanism::DecidedAttempts.is_off();
         }
     }
 
     /// `attempt` is over, its intents resolved.
     pub(crate) fn leave(&self, attempt: AttemptId) {
-        self.attempts.lock().leave(attempt);
+        let mut attempts = self.attempts(attempt);
+        let Some(Entry { session, .. }) = attempts.remove(&attempt).filter(|entry| entry.session != SessionId::NONE) else { return };
+        let mut sessions = self.sessions(session);
+        if let Some(of_session) = sessions.attempts.get_mut(&session) {
+            of_session.retain(|other| *other != attempt);
+            if of_session.is_empty() {
+                sessions.attempts.remove(&session);
+            }
+        }
     }
 
     /// Whether `attempt` is run by this node.
     pub(crate) fn is_alive(&self, attempt: AttemptId) -> bool {
-        self.attempts.lock().by_id.contains_key(&attempt)
+        self.attempts(attempt).contains_key(&attempt)
     }
 
     /// A request of `attempt` came back: it waits no more.
     pub(crate) fn goes_on(&self, attempt: AttemptId) {
-        if let Some(entry) = self.attempts.lock().by_id.get_mut(&attempt) {
+        if let Some(entry) = self.attempts(attempt).get_mut(&attempt) {
             entry.waits.clear();
             (entry.waiting_since, entry.suspected) = (None, None);
         }
@@ -181,7 +199,7 @@ impl Registry {
     /// `attempt` has released a lock and lives on. Other attempts may still be on record as waiting for it, and its own waits would close a cycle with theirs
     /// that never existed. So its waits do not count until those records are stale.
     pub(crate) fn has_unlocked(&self, attempt: AttemptId) {
-        if let Some(entry) = self.attempts.lock().by_id.get_mut(&attempt) {
+        if let Some(entry) = self.attempts(attempt).get_mut(&attempt) {
             entry.unlocked_at = Some(Instant::now());
             entry.waits.clear();
         }
@@ -189,16 +207,16 @@ impl Registry {
 
     /// Delays the search for deadlocks that the waits of a session start, or (`None`) ends that.
     pub(crate) fn delay_probes(&self, session: SessionId, delay: Option<Duration>) {
-        let mut attempts = self.attempts.lock();
+        let mut sessions = self.sessions(session);
         match delay {
-            Some(delay) => attempts.deadlock_timeouts.insert(session, delay),
-            None => attempts.deadlock_timeouts.remove(&session),
+            Some(delay) => sessions.deadlock_timeouts.insert(session, delay),
+            None => sessions.deadlock_timeouts.remove(&session),
         };
     }
 
     /// The number of live attempts.
     pub(crate) fn len(&self) -> usize {
-        self.attempts.lock().by_id.len()
+        self.attempts.lock_each().map(|attempts| attempts.len()).sum()
     }
 
     /// A message between coordinators.
@@ -207,14 +225,14 @@ impl Registry {
             NodeMessage::Waiting { waiter, mut holders, key } => {
                 holders.truncate(HOLDERS_MAX);
                 {
-                    let mut attempts = self.attempts.lock();
-                    let Some(entry) = attempts.by_id.get_mut(&waiter) else { return };
+                    let mut attempts = self.attempts(waiter);
+                    let Some(entry) = attempts.get_mut(&waiter) else { return };
                     if entry.unlocked_at.is_some_and(|at| at.elapsed() < WAIT_STALE) {
                         return;
                     }
                     entry.waits.insert(key.clone(), (Instant::now(), holders.clone()));
                     let (since, session) = (*entry.waiting_since.get_or_insert_with(Instant::now), entry.session);
-                    if attempts.deadlock_timeouts.get(&session).is_some_and(|timeout| since.elapsed() < *timeout) {
+                    if self.sessions(session).deadlock_timeouts.get(&session).is_some_and(|timeout| since.elapsed() < *timeout) {
                         return;
                     }
                 }
@@ -244,10 +262,11 @@ impl Registry {
             }
             NodeMessage::Victim { victim, key, detail } => {
                 let verdict = if locks_reads(victim, router) { RetryCause::Ended.at(key) } else { KvError::Deadlock { key, detail } };
-                let attempts = self.attempts.lock();
-                for entry in attempts.one_session(victim) {
+                for attempt in std::iter::once(victim).chain(self.siblings(victim)) {
                     // It may have got what it waited for meanwhile.
-                    if entry.waits.values().any(|(at, _)| at.elapsed() < WAIT_STALE) {
+                    if let Some(entry) = self.attempts(attempt).get(&attempt)
+                        && entry.waits.values().any(|(at, _)| at.elapsed() < WAIT_STALE)
+                    {
                         *entry.live.verdict.lock() = Some(verdict.clone());
                         entry.live.told.notify_waiters();
                     }
@@ -259,8 +278,8 @@ impl Registry {
     /// Whether a cycle counts that `closer` closes, found by a probe from a waiter for `key`. Two waiters for one key seem to wait for each other when a new
     /// leaseholder has queued them in another order, until the old report is stale. So such a cycle must last for longer than that.
     fn is_confirmed(&self, closer: AttemptId, key: &Key) -> bool {
-        let mut attempts = self.attempts.lock();
-        let Some(entry) = attempts.by_id.get_mut(&closer).filter(|entry| entry.waits.contains_key(key)) else { return true };
+        let mut attempts = self.attempts(closer);
+        let Some(entry) = attempts.get_mut(&closer).filter(|entry| entry.waits.contains_key(key)) else { return true };
         let now = Instant::now();
         let first = entry.suspected.filter(|(_, last)| last.elapsed() < WAIT_STALE).map_or(now, |(first, _)| first);
         entry.suspected = Some((first, now));
@@ -268,17 +287,17 @@ impl Registry {
     }
 
     fn same_session(&self, a: AttemptId, b: AttemptId) -> bool {
-        let attempts = self.attempts.lock();
-        let session = |x| attempts.by_id.get(&x).and_then(Entry::held_by);
-        session(a).is_some_and(|s| session(b) == Some(s))
+        self.held_by(a).is_some_and(|session| self.held_by(b) == Some(session))
     }
 
     /// The attempts for which this one waits, and those for which other attempts of its session wait: the session keeps its locks until these waits are over.
     pub(crate) fn waits_of(&self, attempt: AttemptId) -> Vec<AttemptId> {
-        let attempts = self.attempts.lock();
-        let waits = attempts.one_session(attempt).flat_map(|entry| entry.waits.values());
-        let mut all: Vec<AttemptId> =
-            waits.filter(|(at, _)| at.elapsed() < WAIT_STALE).flat_map(|(_, holders)| holders.iter().copied()).collect();
+        let mut all: Vec<AttemptId> = self.siblings(attempt).into_iter().flat_map(|other| self.own_waits(other)).collect();
+        // The shards are read one after the other. The waits of its session count only if the attempt was undecided until now.
+        if self.held_by(attempt).is_none() {
+            all.clear();
+        }
+        all.extend(self.own_waits(attempt));
         all.sort();
         all.dedup();
         all

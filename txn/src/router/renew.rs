@@ -35,7 +35,7 @@ impl Router {
     async fn renew(&self, key: &Key) {
         let is_news = |descriptor: &RangeDescriptor| {
             let likely = self.likely_leader(descriptor);
-            self.cache.lock().renew(key, descriptor, likely)
+            self.cache.write().renew(key, descriptor, likely)
         };
         if self.host.replica_for_key(key).is_some_and(|replica| is_news(&replica.descriptor()))
             || self.addressed_nearby(key).await.is_some_and(|(descriptor, _)| is_news(&descriptor))

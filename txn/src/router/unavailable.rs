@@ -53,7 +53,7 @@ impl Router {
     /// What is missing of the range of `key`, if too much is to elect a leader.
     pub(super) fn quorum_loss(&self, key: &[u8]) -> Option<QuorumLoss> {
         let here = self.host.replica_for_key(key).map(|replica| replica.descriptor());
-        let descriptor = here.or_else(|| Some(self.cache.lock().get(key)?.descriptor))?;
+        let descriptor = here.or_else(|| Some(self.cache.read().get(key)?.descriptor))?;
         let (voters, nodes) = (voters(&descriptor), self.directory.nodes());
         let place = |id: NodeId| match nodes.iter().find(|node| node.id == id) {
             Some(node) if node.live || self.links.relay_to(id).is_some() => None,

@@ -77,7 +77,7 @@ impl<'a> Acquisition<'a> {
     /// Queues the request at this gateway. `None`: the transaction holds all of these locks.
     fn begin(locks: &'a mut LockStack, gateway: &'a Arc<Gateway>, wanted: &[ObjectLock]) -> Result<Option<Self>, KvError> {
         let ticket = gateway.clock.now().latest;
-        let mut state = gateway.object_locks.state.lock();
+        let mut state = gateway.object_locks.state.write();
         let holder = locks.enter(gateway, &mut state, ticket)?;
         let new: BTreeSet<&ObjectLock> = wanted.iter().filter(|lock| !state.table.holds(holder, lock)).collect();
         let Some(entry) = state.table.holder_mut(holder).filter(|_| !new.is_empty()) else { return Ok(None) };
@@ -139,7 +139,7 @@ impl<'a> Acquisition<'a> {
 
     /// Asks every gateway that has not granted the request; each answers when it does, or after `wait`. Answers the blockers.
     async fn round(&mut self, wait: Duration) -> Result<Vec<Blocker>, KvError> {
-        let missing = self.missing(self.gateway.object_locks.state.lock().members.unfenced());
+        let missing = self.missing(self.gateway.object_locks.state.read().members.unfenced());
         let answers = tokio::select! {
             biased;
             verdict = self.live.condemned() => return Err(verdict),
@@ -161,7 +161,7 @@ impl<'a> Acquisition<'a> {
         let mut keep = self.locks.count();
         loop {
             let update = {
-                let state = gateway.object_locks.state.lock();
+                let state = gateway.object_locks.state.read();
                 let own = state.members.serving().map(|(epoch, _)| epoch);
                 let holder = state.table.holder(self.holder).filter(|holder| Some(holder.epoch) == own).ok_or_else(lease_lost)?;
                 shared_state(gateway, self.holder, holder, keep)
@@ -177,7 +177,7 @@ impl<'a> Acquisition<'a> {
     /// Confirms the request if every member has granted it. A member that joins later is sent the confirmed locks.
     fn confirm(&mut self) -> Result<Option<Timestamp>, KvError> {
         let now = self.gateway.clock.now().latest;
-        let mut state = self.gateway.object_locks.state.lock();
+        let mut state = self.gateway.object_locks.state.write();
         if state.members.serving().map(|(epoch, _)| epoch) != state.table.holder(self.holder).map(|holder| holder.epoch) {
             return Err(lease_lost());
         }
@@ -204,7 +204,7 @@ impl<'a> Acquisition<'a> {
     /// Tells the search for deadlocks about confirmed locks that are in the way, and `pg_blocking_pids` about all.
     async fn report(&self, blockers: &[Blocker]) {
         let gateway = self.gateway;
-        if let Some(holder) = gateway.object_locks.state.lock().table.holder_mut(self.holder) {
+        if let Some(holder) = gateway.object_locks.state.write().table.holder_mut(self.holder) {
             let remote = blockers.iter().filter(|blocker| crate::attempt::coordinator(blocker.holder) != gateway.router.node);
             holder.blocked_by = remote.map(|blocker| blocker.session).collect();
         }

@@ -11,7 +11,7 @@ use super::handle::{LockStack, NO_EPOCH};
 use super::lease::{is_active, wait_for_lease};
 use super::members::{LIVE, switch_key};
 use crate::api::{Fingerprint, Known, KvError, KvTxn, LockCover, LockWait, ObjectLock, ObjectLockHolder, Queueing, RetryCause, SessionId};
-use crate::coordinator::Txn;
+use crate::coordinator::{Gateway, Txn};
 
 /// The error of a transaction whose locks are lost.
 pub(in crate::coordinator) fn lease_lost() -> KvError {
@@ -35,7 +35,7 @@ impl LockStack {
             return Err(lease_lost());
         } else {
             // A commit without writes validates nothing, so the lease itself must show that the locks were held until now.
-            if !txn.has_writes() || gateway.object_locks.state.lock().members.serving().is_none() {
+            if !txn.has_writes() || gateway.object_locks.state.read().members.serving().is_none() {
                 Box::pin(wait_for_lease(&gateway)).await?;
             }
             self.cover()?
@@ -51,12 +51,27 @@ impl LockStack {
     /// What a commit under these locks must meet. Fails if they were taken in an earlier epoch.
     pub(in crate::coordinator) fn cover(&mut self) -> Result<LockCover, KvError> {
         let gateway = self.gateway.clone();
-        let mut state = gateway.object_locks.state.lock();
-        if !controls::off(Control::GatewayLease) {
-            self.enter(&gateway, &mut state, gateway.clock.now().latest)?;
+        let now = gateway.clock.now().latest;
+        if let Some(cover) = self.fast_cover(&gateway, now) {
+            return Ok(cover);
         }
-        let (epoch, key) = state.members.serving().ok_or_else(lease_lost)?;
-        Ok(LockCover { epoch, row: Known { key: key.clone(), value: Some(Fingerprint::of(Some(&LIVE))) }, floor: self.floor })
+        let mut state = gateway.object_locks.state.write();
+        if !controls::off(Control::GatewayLease) {
+            self.enter(&gateway, &mut state, now)?;
+        }
+        state.members.serving().map(|serving| self.cover_of(serving)).ok_or_else(lease_lost)
+    }
+
+    /// The cover of a holder that is on the fast path in the present epoch.
+    fn fast_cover(&mut self, gateway: &Gateway, now: Timestamp) -> Option<LockCover> {
+        let state = gateway.object_locks.state.read();
+        let (epoch, key) = state.members.serving()?;
+        let slot = self.fast_slot(gateway, epoch, now)?;
+        gateway.object_locks.fast_path.has(slot, epoch).then(|| self.cover_of((epoch, key)))
+    }
+
+    fn cover_of(&self, (epoch, key): (u64, &Key)) -> LockCover {
+        LockCover { epoch, row: Known { key: key.clone(), value: Some(Fingerprint::of(Some(&LIVE))) }, floor: self.floor }
     }
 }
 
@@ -79,7 +94,7 @@ impl Txn {
     /// G3: the gateway's row is valid at `at` if its lease covers that timestamp.
     pub(in crate::coordinator) fn renew_lease(&mut self, at: Timestamp) {
         let Some(epoch) = self.lease_epoch.filter(|epoch| *epoch != NO_EPOCH) else { return };
-        let state = self.gateway.object_locks.state.lock();
+        let state = self.gateway.object_locks.state.read();
         if state.members.covers(at) && state.members.serving().is_some_and(|(serving, _)| serving == epoch) {
             self.reads.renew_lease(at);
         }

@@ -8,6 +8,7 @@ use meridian_storage::mvcc::AttemptId;
 
 use super::State;
 use super::cover::lease_lost;
+use super::fast_path::Slot;
 use super::lease::{is_active, wait_for_lease};
 use super::messages::{broadcast, shared_state};
 use super::table::{Request, Update};
@@ -25,6 +26,8 @@ pub(crate) struct LockStack {
     session: SessionId,
     /// The entry in the lock tables. An id is not used again once its stack was empty, so a late message cannot release newer locks.
     pub(super) holder: Option<AttemptId>,
+    /// Where the holder began on the fast path, until it is known to be in the table.
+    slot: Option<Slot>,
     /// The number of confirmed locks.
     count: usize,
     /// Other gateways have heard of the holder.
@@ -37,16 +40,64 @@ pub(crate) struct LockStack {
 
 impl LockStack {
     pub(crate) fn new(gateway: Arc<Gateway>, session: SessionId) -> Self {
-        LockStack { gateway, session, holder: None, count: 0, shared: false, floor: Timestamp::ZERO, in_doubt: false }
+        LockStack { gateway, session, holder: None, slot: None, count: 0, shared: false, floor: Timestamp::ZERO, in_doubt: false }
     }
 
-    /// The holder, which must be of the present epoch. Locks from before the switch to leases move into it if no strong lock conflicts with them.
+    /// The holder's slot on the fast path. A new holder begins there.
+    pub(super) fn fast_slot(&mut self, gateway: &Gateway, epoch: u64, now: Timestamp) -> Option<Slot> {
+        if self.holder.is_none() {
+            let slot = gateway.object_locks.fast_path.enter(next_attempt(gateway, now), self.session, epoch);
+            (self.holder, self.slot) = (Some(slot.holder), Some(slot));
+        }
+        self.slot
+    }
+
+    /// Takes weak locks on the fast path. Returns when conflicting locks were last released.
+    fn take_fast(&mut self, gateway: &Gateway, locks: &[ObjectLock], now: Timestamp) -> Option<Timestamp> {
+        let state = gateway.object_locks.state.read();
+        let (epoch, _) = state.members.serving().filter(|_| state.members.covers(now))?;
+        let slot = self.fast_slot(gateway, epoch, now)?;
+        let (count, released) = gateway.object_locks.fast_path.take(slot, epoch, locks, &state.table)?;
+        self.count = count;
+        Some(released)
+    }
+
+    /// The same in the table.
+    fn take_in_table(&mut self, gateway: &Gateway, locks: &[ObjectLock], now: Timestamp) -> Option<Timestamp> {
+        let mut state = gateway.object_locks.state.write();
+        if is_active(gateway) && !state.members.covers(now) {
+            return None;
+        }
+        let id = self.enter(gateway, &mut state, now).ok()?;
+        let released = state.table.take_at_once(id, locks)?;
+        self.count = state.table.holder(id).map_or(0, |holder| holder.held.len());
+        Some(released)
+    }
+
+    /// Releases all locks but the first `keep` on the fast path. `false`: the holder is in the table.
+    fn release_fast(&mut self, keep: usize) -> bool {
+        let gateway = &self.gateway;
+        if !self.slot.is_some_and(|slot| gateway.object_locks.fast_path.release(slot, keep, gateway.clock.now().latest)) {
+            self.slot = None;
+            return false;
+        }
+        self.count = keep;
+        if keep == 0 {
+            (self.holder, self.slot, self.floor) = (None, None, Timestamp::ZERO);
+        }
+        true
+    }
+
+    /// The holder in the table, which must be of the present epoch. Locks from before the switch to leases move into it if no strong lock conflicts with them.
     pub(super) fn enter(&mut self, gateway: &Gateway, state: &mut State, now: Timestamp) -> Result<AttemptId, KvError> {
         let epoch = match state.members.serving() {
             Some((epoch, _)) => epoch,
             None if is_active(gateway) => return Err(lease_lost()),
             None => NO_EPOCH,
         };
+        if let Some(slot) = self.slot.take() {
+            gateway.object_locks.fast_path.move_holder(slot, &mut state.table);
+        }
         let id = *self.holder.get_or_insert_with(|| next_attempt(gateway, now));
         state.table.enter(id, self.session, epoch);
         let known = state.table.holder(id).map_or(epoch, |holder| holder.epoch);
@@ -67,7 +118,7 @@ impl LockStack {
             return;
         }
         let gateway = self.gateway.clone();
-        self.set_state_in(&gateway, &mut gateway.object_locks.state.lock(), keep, push, request);
+        self.set_state_in(&gateway, &mut gateway.object_locks.state.write(), keep, push, request);
     }
 
     pub(super) fn set_state_in(
@@ -78,9 +129,13 @@ impl LockStack {
         push: Vec<ObjectLock>,
         request: Option<Request>,
     ) {
+        let is_global = request.as_ref().is_some_and(|request| request.locks.iter().any(ObjectLock::is_global));
+        if is_global {
+            gateway.object_locks.fast_path.move_all(&mut state.table);
+        }
         let Some((id, holder)) = self.holder.and_then(|id| Some((id, state.table.holder_mut(id)?))) else { return };
         let at = gateway.clock.now().latest;
-        self.shared |= request.as_ref().is_some_and(|request| request.locks.iter().any(ObjectLock::is_global));
+        self.shared |= is_global;
         self.count = keep + push.len();
         holder.blocked_by.clear();
         let (session, epoch, sequence, asks) = (holder.session, holder.epoch, holder.sequence + 1, request.is_some());
@@ -133,13 +188,7 @@ impl ObjectLockHolder for LockStack {
             return None;
         }
         let now = gateway.clock.now().latest;
-        let mut state = gateway.object_locks.state.lock();
-        if is_active(&gateway) && !state.members.covers(now) {
-            return None;
-        }
-        let id = self.enter(&gateway, &mut state, now).ok()?;
-        let released = state.table.take_at_once(id, locks)?;
-        self.count = state.table.holder(id).map_or(0, |holder| holder.held.len());
+        let released = self.take_fast(&gateway, locks, now).or_else(|| self.take_in_table(&gateway, locks, now))?;
         self.floor = self.floor.max(released.min(now));
         Some(released)
     }
@@ -156,7 +205,7 @@ impl ObjectLockHolder for LockStack {
         if self.in_doubt {
             return self.release_later();
         }
-        if count < self.count || count == 0 {
+        if (count < self.count || count == 0) && !self.release_fast(count) {
             self.set_state(count, Vec::new(), None);
         }
     }

@@ -52,7 +52,7 @@ pub(in crate::coordinator) async fn wait_for_lease(gateway: &Arc<Gateway>) -> Re
     loop {
         // Created before the test, so that it misses no renewal.
         let renewed = locks.renewed.notified();
-        if locks.state.lock().members.covers(now) {
+        if locks.state.read().members.covers(now) {
             return Ok(());
         }
         locks.renew_now.notify_one();
@@ -97,7 +97,7 @@ async fn keep_lease(gateway: Arc<Gateway>, watched: Key) {
 }
 
 async fn renew(gateway: &Arc<Gateway>, watched: &Key, last_renewal: &mut Timestamp) -> Result<(), KvError> {
-    let stage = || gateway.object_locks.state.lock().members.stage;
+    let stage = || gateway.object_locks.state.read().members.stage;
     if stage() == Stage::Unregistered {
         register(gateway, watched).await?;
     }
@@ -118,7 +118,7 @@ async fn renew(gateway: &Arc<Gateway>, watched: &Key, last_renewal: &mut Timesta
 async fn register(gateway: &Arc<Gateway>, watched: &Key) -> Result<(), KvError> {
     let now = gateway.clock.now().latest;
     let own = {
-        let mut state = gateway.object_locks.state.lock();
+        let mut state = gateway.object_locks.state.write();
         let epoch = now.as_raw().max(state.members.own().map_or(0, |own| own.epoch + 1));
         let own = Member { node: gateway.router.node, epoch };
         state.members.begin_epoch(own, watched);
@@ -130,7 +130,7 @@ async fn register(gateway: &Arc<Gateway>, watched: &Key) -> Result<(), KvError> 
     txn.put(switch_key(watched), Bytes::new(), Expect::AsRead)?;
     txn.put(own.key(watched), LIVE, Expect::AsRead)?;
     txn.commit().await?;
-    gateway.object_locks.state.lock().members.stage = Stage::Registered;
+    gateway.object_locks.state.write().members.stage = Stage::Registered;
     Ok(())
 }
 
@@ -139,7 +139,7 @@ async fn read_members(gateway: &Arc<Gateway>, watched: &Key) -> Result<Timestamp
     let mut txn = background(gateway, TxnOptions { read_only: true, ..TxnOptions::default() });
     txn.only_reads();
     let mut span = Span::prefix(watched.clone());
-    if gateway.object_locks.state.lock().table.is_announced() {
+    if gateway.object_locks.state.read().table.is_announced() {
         // The value is about to change, and reading it would push that commit.
         span.start = switch_key(watched);
     }
@@ -159,7 +159,7 @@ async fn read_members(gateway: &Arc<Gateway>, watched: &Key) -> Result<Timestamp
     // T3: statements that use the cached value do not wait for its timestamp.
     let at = txn.commit().await?;
     let locks = &gateway.object_locks;
-    let mut state = locks.state.lock();
+    let mut state = locks.state.write();
     for member in state.members.read(&rows, at) {
         drop_locks_of(gateway, &mut state, member);
     }
@@ -172,11 +172,11 @@ async fn read_members(gateway: &Arc<Gateway>, watched: &Key) -> Result<Timestamp
 /// G2: fetches the strong locks of every other member, or waits until it is fenced.
 async fn join(gateway: &Arc<Gateway>, last_renewal: Timestamp) -> Result<(), KvError> {
     let locks = &gateway.object_locks;
-    let others: Vec<Member> = locks.state.lock().members.unfenced().collect();
+    let others: Vec<Member> = locks.state.read().members.unfenced().collect();
     let fetch = async |member: Member| {
         if member.node == gateway.router.node {
             evict(gateway, member).await?;
-            locks.state.lock().members.evicted(member, last_renewal.plus(LEASE));
+            locks.state.write().members.evicted(member, last_renewal.plus(LEASE));
         }
         if let Some(Answer::Holders(updates)) = ask_or_fence(gateway, member, &Question::Join).await? {
             updates.into_iter().for_each(|update| _ = install(gateway, update));
@@ -184,7 +184,7 @@ async fn join(gateway: &Arc<Gateway>, last_renewal: Timestamp) -> Result<(), KvE
         Ok::<(), KvError>(())
     };
     try_join_all(others.into_iter().map(fetch)).await?;
-    let mut state = locks.state.lock();
+    let mut state = locks.state.write();
     if state.members.stage == Stage::Registered {
         let now = gateway.clock.now().latest;
         state.table.raise_low_water(now);
@@ -202,7 +202,7 @@ pub(in crate::coordinator) async fn ask_or_fence(
 ) -> Result<Option<Answer>, KvError> {
     let since = Instant::now();
     loop {
-        let standing = gateway.object_locks.state.lock().members.standing(member);
+        let standing = gateway.object_locks.state.read().members.standing(member);
         match standing {
             Standing::Fenced => return Ok(None),
             Standing::Evicted(fenced_at) => {
@@ -229,7 +229,7 @@ async fn evict(gateway: &Arc<Gateway>, member: Member) -> Result<(), KvError> {
         let row = txn.get(vec![Get { key: key.clone(), columns: Columns::All, lock }]).await?.pop();
         if row == Some(Got::Value(Some(LIVE))) {
             // A gateway that was evicted itself evicts no other member: its view of the cluster is the doubtful one.
-            let own = locks.state.lock().members.own().zip(locks.watched.get()).map(|(own, watched)| own.key(watched));
+            let own = locks.state.read().members.own().zip(locks.watched.get()).map(|(own, watched)| own.key(watched));
             let gets = own.into_iter().map(|key| Get { key, columns: Columns::All, lock: None }).collect();
             if txn.get(gets).await?.pop() != Some(Got::Value(Some(LIVE))) {
                 return Err(super::cover::lease_lost());
@@ -242,9 +242,9 @@ async fn evict(gateway: &Arc<Gateway>, member: Member) -> Result<(), KvError> {
         Ok(if row == Some(Got::Value(None)) { Timestamp::ZERO } else { gateway.clock.now().latest.plus(LEASE) })
     };
     match outcome.await {
-        Ok(fenced_at) => locks.state.lock().members.evicted(member, fenced_at),
+        Ok(fenced_at) => locks.state.write().members.evicted(member, fenced_at),
         Err(error) if error == super::cover::lease_lost() => {
-            locks.state.lock().members.stage = Stage::Unregistered;
+            locks.state.write().members.stage = Stage::Unregistered;
             return Err(error);
         }
         // The caller finds the member as it was, and tries again.
@@ -255,7 +255,7 @@ async fn evict(gateway: &Arc<Gateway>, member: Member) -> Result<(), KvError> {
 }
 
 fn fence(gateway: &Gateway, member: Member) {
-    let mut state = gateway.object_locks.state.lock();
+    let mut state = gateway.object_locks.state.write();
     if state.members.fence(member) {
         drop_locks_of(gateway, &mut state, member);
     }
@@ -283,7 +283,9 @@ async fn repair_locks(gateway: Arc<Gateway>) {
         sleep(REPAIR_EVERY).await;
         let mut unchanged: BTreeMap<Member, Vec<AttemptId>> = BTreeMap::new();
         let members = {
-            let state = gateway.object_locks.state.lock();
+            let mut state = gateway.object_locks.state.write();
+            gateway.object_locks.fast_path.move_history(&mut state.table);
+            gateway.object_locks.notify(&mut state.table);
             let remote = || state.table.holders().filter(|(id, _)| attempt::coordinator(*id) != gateway.router.node);
             for (id, holder) in remote().filter(|(id, holder)| before.get(id) == Some(&holder.sequence)) {
                 unchanged.entry(Member { node: attempt::coordinator(id), epoch: holder.epoch }).or_default().push(id);
@@ -308,7 +310,7 @@ async fn repair(gateway: &Arc<Gateway>, member: Member, holders: Vec<AttemptId>)
     // A gateway has a holder for each channel that it listens on, so there may be thousands.
     let mut gone: BTreeSet<AttemptId> = holders.into_iter().collect();
     updates.iter().for_each(|update| _ = gone.remove(&update.holder));
-    drop_holders(gateway, &mut gateway.object_locks.state.lock(), gateway.clock.now().latest, |holder, _| gone.contains(&holder));
+    drop_holders(gateway, &mut gateway.object_locks.state.write(), gateway.clock.now().latest, |holder, _| gone.contains(&holder));
     updates.into_iter().for_each(|update| _ = install(gateway, update));
     Ok(())
 }

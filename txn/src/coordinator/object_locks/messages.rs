@@ -64,7 +64,7 @@ fn envelope(message: &Message) -> Option<Envelope> {
 
 /// Asks a member once; `None`: no answer.
 pub(super) async fn ask(gateway: &Gateway, to: Member, question: &Question) -> Option<Answer> {
-    let from = gateway.object_locks.state.lock().members.registered()?;
+    let from = gateway.object_locks.state.read().members.registered()?;
     gateway.router.question(to.node, &envelope(&Message::Question { from, to, question: question.clone() })?).await
 }
 
@@ -79,11 +79,14 @@ pub(super) fn broadcast(gateway: &Gateway, state: &State, update: &Update) {
 
 /// Applies the state of another gateway's holder. `false`: an earlier update is missing.
 pub(super) fn install(gateway: &Gateway, update: Update) -> bool {
-    install_in(gateway, &mut gateway.object_locks.state.lock(), update)
+    install_in(gateway, &mut gateway.object_locks.state.write(), update)
 }
 
 fn install_in(gateway: &Gateway, state: &mut State, update: Update) -> bool {
     let (id, at) = (update.holder, update.at);
+    if update.request.is_some() || !update.push.is_empty() {
+        gateway.object_locks.fast_path.move_all(&mut state.table);
+    }
     let applied = state.table.apply(update);
     if state.table.holder(id).is_some_and(|holder| holder.held.is_empty() && holder.request().is_none()) {
         state.table.remove(id, at);
@@ -115,7 +118,7 @@ pub(super) async fn poll(gateway: &Gateway, id: AttemptId, wait: Duration) -> Op
     loop {
         let changed = locks.lock_table_changed.notified();
         {
-            let mut state = locks.state.lock();
+            let mut state = locks.state.write();
             match state.table.progress(id)? {
                 Progress::Blocked(_) if Instant::now() < deadline => {}
                 progress => return Some(with_own_blockers(gateway, &mut state, progress)),
@@ -143,7 +146,7 @@ fn with_own_blockers(gateway: &Gateway, state: &mut State, mut progress: Progres
 
 /// Does what a question asks for. `None`: it is an update that was applied, and the answer is the progress of its request.
 fn receive(gateway: &Gateway, from: Member, to: Member, question: Question) -> Option<Answer> {
-    let mut state = gateway.object_locks.state.lock();
+    let mut state = gateway.object_locks.state.write();
     if state.members.own() != Some(to) {
         return Some(Answer::OtherEpoch);
     }
@@ -195,7 +198,8 @@ impl ObjectLockService for Gateway {
 }
 
 fn list_own(gateway: &Gateway) -> Vec<ObjectLockInfo> {
-    let state = gateway.object_locks.state.lock();
+    let mut state = gateway.object_locks.state.write();
+    gateway.object_locks.fast_path.move_all(&mut state.table);
     let mut all = Vec::new();
     for (id, holder) in state.table.holders().filter(|(id, _)| attempt::coordinator(*id) == gateway.router.node) {
         let mut blocked_by = holder.blocked_by.clone();

@@ -22,6 +22,7 @@
 //! | | |
 //! |---|---|
 //! | `table` | the lock table: a state machine without I/O |
+//! | `fast_path` | weak locks that stay out of the table until a strong one comes (G6) |
 //! | `members` | this gateway's lease and the other members: a state machine without I/O |
 //! | `lease` | joining, renewal, eviction |
 //! | `messages` | what gateways ask each other |
@@ -31,6 +32,7 @@
 
 mod acquire;
 mod cover;
+mod fast_path;
 mod handle;
 mod lease;
 mod members;
@@ -42,11 +44,13 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use meridian_clock::Timestamp;
+use meridian_clock::sharded::ReadMostly;
 use meridian_storage::Key;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
 pub(super) use self::cover::{end_announcement, lease_lost};
+use self::fast_path::FastPath;
 pub(crate) use self::handle::LockStack;
 pub(crate) use self::lease::start;
 pub(super) use self::lease::{ask_or_fence, wait_for_lease};
@@ -63,8 +67,9 @@ use crate::attempt;
 #[derive(Debug, Default)]
 pub(crate) struct GatewayLocks {
     watched: OnceLock<Key>,
-    /// Taken before the lock of the router's registry.
-    state: Mutex<State>,
+    /// Taken before the locks of the fast path and of the router's registry.
+    state: ReadMostly<State>,
+    fast_path: FastPath,
     /// The background tasks run.
     started: AtomicBool,
     /// Wakes the waiters for locks.
@@ -94,16 +99,20 @@ impl GatewayLocks {
 
     /// The value of the watched key at `at`, if the lease covers that timestamp (G5).
     pub(crate) fn cached(&self, at: Timestamp) -> Option<Bytes> {
-        let mut state = self.state.lock();
-        let State { table, members } = &mut *state;
-        let cached = members.cached().filter(|cached| cached.since <= at)?;
-        let known = at <= cached.read_at || (members.covers(at) && table.answer_from_cache(cached.read_at, at));
-        known.then(|| cached.value.clone())
+        let state = self.state.read();
+        let cached = state.members.cached().filter(|cached| cached.since <= at)?;
+        if at > cached.read_at {
+            if !state.members.covers(at) || !state.table.is_unchanged_since(cached.read_at) {
+                return None;
+            }
+            self.fast_path.note_answer(at);
+        }
+        Some(cached.value.clone())
     }
 
     /// How this gateway's lease stands at `now`.
     pub(super) fn lease_at(&self, now: Timestamp) -> Lease {
-        let members = &self.state.lock().members;
+        let members = &self.state.read().members;
         Lease { epoch: members.serving().map(|(epoch, _)| epoch), is_valid: members.covers(now) }
     }
 
@@ -113,17 +122,17 @@ impl GatewayLocks {
             return Ok(None);
         }
         wait_for_lease(gateway).await?;
-        self.state.lock().members.serving().map(|(epoch, _)| Some(epoch)).ok_or_else(lease_lost)
+        self.state.read().members.serving().map(|(epoch, _)| Some(epoch)).ok_or_else(lease_lost)
     }
 
     /// The other members that may still commit transactions.
     pub(super) fn other_members(&self) -> Vec<Member> {
-        self.state.lock().members.unfenced().collect()
+        self.state.read().members.unfenced().collect()
     }
 
     /// The members that have confirmed a strong lock on `object`.
     pub(super) fn holders_of(&self, object: &Key) -> Vec<Member> {
-        let table = &self.state.lock().table;
+        let table = &self.state.read().table;
         table.confirmed(object).filter_map(|id| Some(Member { node: attempt::coordinator(id), epoch: table.holder(id)?.epoch })).collect()
     }
 

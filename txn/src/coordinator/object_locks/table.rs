@@ -167,14 +167,26 @@ impl LockTable {
         self.events.cache_outdated = true;
     }
 
-    /// Whether the value that the watched key had at `read_at` may be given as its value at the later `at`. If so, no write commits at or below `at` (G5).
-    pub fn answer_from_cache(&mut self, read_at: Timestamp, at: Timestamp) -> bool {
+    /// Whether no write of the watched key can have committed since `read_at`, and none is announced (G5).
+    pub fn is_unchanged_since(&self, read_at: Timestamp) -> bool {
         let announced = self.objects.get(&b""[..]).is_some_and(|object| !object.grants.is_empty() || object.released[0] > read_at);
-        if announced || self.low_water > read_at {
-            return false;
+        !announced && self.low_water <= read_at
+    }
+
+    /// Takes over a holder of weak locks from the fast path.
+    pub fn adopt(&mut self, id: AttemptId, session: SessionId, epoch: u64, held: Vec<ObjectLock>) {
+        self.grant(id, &held, true);
+        self.holders.insert(id, Holder { session, epoch, held, ..Holder::default() });
+    }
+
+    /// Takes over when weak locks were released on the fast path, and the latest timestamp for which the watched key was answered from the cache.
+    pub fn note_history(&mut self, releases: impl Iterator<Item = (ObjectLock, Timestamp)>, answered: Timestamp) {
+        for (lock, at) in releases {
+            let released = &mut self.objects.entry(lock.object).or_default().released[lock.mode as usize];
+            *released = at.max(*released);
         }
-        self.answered = self.answered.max(at);
-        true
+        self.answered = self.answered.max(answered);
+        self.prune();
     }
 
     /// Whether a write of the watched key is announced.
@@ -193,16 +205,18 @@ impl LockTable {
         self.holders.get(&holder).is_some_and(|own| self.conflicting_grants(holder, &own.held).next().is_some())
     }
 
+    /// When conflicting locks were last released, if `holder` can take these weak locks without a wait.
+    pub fn free_since(&self, holder: AttemptId, locks: &[ObjectLock]) -> Option<Timestamp> {
+        if locks.is_empty() {
+            return Some(Timestamp::ZERO);
+        }
+        self.blockers(holder, locks, Timestamp::MAX).next().is_none().then(|| self.last_release(locks))
+    }
+
     /// Takes and confirms weak locks if that needs no wait. Answers when conflicting locks were last released.
     pub fn take_at_once(&mut self, holder: AttemptId, locks: &[ObjectLock]) -> Option<Timestamp> {
         let new: SmallVec<[ObjectLock; 4]> = locks.iter().filter(|lock| !self.holds(holder, lock)).cloned().collect();
-        if new.is_empty() {
-            return Some(Timestamp::ZERO);
-        }
-        if self.blockers(holder, &new, Timestamp::MAX).next().is_some() {
-            return None;
-        }
-        let released = self.last_release(&new);
+        let released = self.free_since(holder, &new)?;
         self.grant(holder, &new, true);
         self.holders.get_mut(&holder)?.held.extend(new);
         Some(released)
@@ -487,11 +501,12 @@ mod tests {
     #[test]
     fn an_announcement_stops_the_cache_until_it_is_read_again() {
         let mut table = LockTable::default();
-        assert!(table.answer_from_cache(ts(10), ts(20)));
+        assert!(table.is_unchanged_since(ts(10)));
+        table.note_history(std::iter::empty(), ts(20));
         ask(&mut table, 2, 1, vec![ObjectLock::announcement()], false);
         assert_eq!(table.progress(AttemptId(2)), Some(Progress::Granted(ts(20))));
-        assert!(!table.answer_from_cache(ts(10), ts(21)));
+        assert!(!table.is_unchanged_since(ts(10)));
         table.remove(AttemptId(2), ts(30));
-        assert!(!table.answer_from_cache(ts(25), ts(40)) && table.answer_from_cache(ts(30), ts(40)));
+        assert!(!table.is_unchanged_since(ts(25)) && table.is_unchanged_since(ts(30)));
     }
 }

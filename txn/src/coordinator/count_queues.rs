@@ -1,0 +1,133 @@
+//! Combines the requests of one gateway for single numbers of a remote counter.
+//!
+//! A few requests for each counter are in flight at once. Further callers wait, and the next request takes the numbers for all of them. A caller joins
+//! only a request that has not been sent, so its number is later than every number that was given out before it began (S2).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use meridian_clock::sharded::Sharded;
+use meridian_storage::Key;
+use parking_lot::Mutex;
+use rustc_hash::{FxBuildHasher, FxHashMap};
+use tokio::sync::{Semaphore, oneshot};
+use tokio::time::{Instant, sleep_until, timeout, timeout_at};
+
+use crate::api::{Grant, KvError};
+use crate::attempt::NOBODY;
+use crate::counter::{CountRule, Numbers};
+
+/// Requests in flight for one counter. With one, a caller could wait a whole round trip before its own.
+const IN_FLIGHT_MAX: usize = 4;
+/// After this time a caller sends its own request. The others may be waiting for a lock, and the deadlock detector sees only the waits of senders.
+const WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// The callers whose request has not been sent.
+#[derive(Debug, Default)]
+struct Unsent {
+    /// Counts the requests that were sent.
+    generation: u64,
+    callers: Vec<oneshot::Sender<Grant>>,
+}
+
+#[derive(Debug)]
+struct Queue {
+    rule: CountRule,
+    in_flight: Semaphore,
+    unsent: Mutex<Unsent>,
+}
+
+impl Queue {
+    /// Joins the next request, and returns its generation.
+    fn join(&self) -> (u64, oneshot::Receiver<Grant>) {
+        let ((sender, receiver), mut unsent) = (oneshot::channel(), self.unsent.lock());
+        if unsent.callers.len() == unsent.callers.capacity() {
+            unsent.callers.retain(|caller| !caller.is_closed());
+        }
+        unsent.callers.push(sender);
+        (unsent.generation, receiver)
+    }
+
+    /// The callers of this generation that still wait. `None`: another caller has sent their request.
+    fn take_callers(&self, generation: u64) -> Option<Vec<oneshot::Sender<Grant>>> {
+        let mut unsent = self.unsent.lock();
+        if unsent.generation != generation {
+            return None;
+        }
+        unsent.generation += 1;
+        Some(unsent.callers.drain(..).filter(|caller| !caller.is_closed()).collect())
+    }
+}
+
+/// The queues of the counters that are being asked.
+#[derive(Debug, Default)]
+pub(crate) struct CountQueues(Sharded<FxHashMap<Key, (Arc<Queue>, usize)>>);
+
+/// One caller's use of a queue. The last one removes the queue.
+struct QueueUse<'a> {
+    queues: &'a CountQueues,
+    key: &'a Key,
+    queue: Arc<Queue>,
+}
+
+impl Drop for QueueUse<'_> {
+    fn drop(&mut self) {
+        let mut queues = self.queues.0.lock(shard_of(self.key));
+        let Some((_, users)) = queues.get_mut(self.key) else { return };
+        *users -= 1;
+        if *users == 0 {
+            queues.remove(self.key);
+        }
+    }
+}
+
+fn shard_of(key: &Key) -> usize {
+    std::hash::BuildHasher::hash_one(&FxBuildHasher, key) as usize
+}
+
+impl CountQueues {
+    fn enter<'a>(&'a self, key: &'a Key, rule: &CountRule) -> QueueUse<'a> {
+        let new = || (Arc::new(Queue { rule: *rule, in_flight: Semaphore::new(IN_FLIGHT_MAX), unsent: Mutex::default() }), 0);
+        let mut queues = self.0.lock(shard_of(key));
+        let (queue, users) = queues.entry(key.clone()).or_insert_with(new);
+        *users += 1;
+        QueueUse { queues: self, key, queue: queue.clone() }
+    }
+
+    /// The next number of a counter. `request` asks the leaseholder for so many numbers. `None`: the caller must ask for itself, because the combined
+    /// request failed, took too long, or had too few numbers.
+    pub(super) async fn next<F>(&self, key: &Key, rule: &CountRule, request: impl FnOnce(u64) -> F) -> Result<Option<Grant>, KvError>
+    where
+        F: Future<Output = Result<Option<Grant>, KvError>>,
+    {
+        let used = self.enter(key, rule);
+        if used.queue.rule != *rule {
+            return Ok(None);
+        }
+        let ((generation, mut own), deadline) = (used.queue.join(), Instant::now() + WAIT_MAX);
+        let permit = tokio::select! {
+            biased;
+            grant = &mut own => return Ok(grant.ok()),
+            permit = used.queue.in_flight.acquire() => permit,
+            () = sleep_until(deadline) => return Ok(None),
+        };
+        let Some(callers) = used.queue.take_callers(generation) else {
+            drop(permit);
+            return Ok(timeout_at(deadline, own).await.ok().and_then(Result::ok));
+        };
+        let mut sent = std::pin::pin!(request(callers.len() as u64));
+        let answer = timeout(WAIT_MAX, &mut sent).await;
+        // A request that is stuck does not hold up later ones.
+        drop(permit);
+        let answer = match answer {
+            Ok(answer) => answer,
+            Err(_) => sent.await,
+        };
+        let Some(grant) = answer? else { return Ok(None) };
+        for (n, caller) in (0..grant.numbers.count).zip(callers) {
+            // A single number is never given back, so it needs no taker (S5).
+            _ = caller.send(Grant { numbers: Numbers { first: rule.nth(&grant.numbers, n), count: 1 }, taker: NOBODY, trips: grant.trips });
+        }
+        Ok(own.try_recv().ok())
+    }
+}
