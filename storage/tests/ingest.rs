@@ -73,6 +73,25 @@ fn a_file_lies_above_an_earlier_clear_and_below_a_later_one() {
 }
 
 #[test]
+fn collection_finds_the_garbage_of_files() {
+    let dir = tempfile::tempdir().unwrap();
+    let (engine, at) = (open(dir.path(), &[]), Timestamp::from_raw);
+    // An old version and a tombstone within the first file, and a key whose old version begins the second.
+    let mut first = batch(0..10, 2);
+    first.extend(batch(9..10, 1));
+    first.extend(batch(10..20, 1));
+    mvcc::put_version(&mut first, &key(20), at(1), AttemptId(1), None);
+    first.extend(batch(21..ROWS, 2));
+    let files = [first, batch(ROWS - 1..2 * ROWS, 1)];
+    files.iter().for_each(|file| engine.ingest(file).unwrap());
+    assert_eq!(written(&engine)[0], files.iter().map(Batch::bytes).sum());
+    let (due, mut garbage) = (engine.changed_keys().unwrap().due(Timestamp::ZERO, at(3), Duration::from_secs(1)), Batch::new());
+    let limits = mvcc::CollectLimits::default();
+    let collected = mvcc::collect_keys(&engine, &Span::prefix("\x10"), &due, at(3), limits, &mut garbage).unwrap();
+    assert_eq!((garbage.ops.len(), collected.resume), (3, None));
+}
+
+#[test]
 fn many_small_files_are_merged() {
     let dir = tempfile::tempdir().unwrap();
     let engine = open(dir.path(), &[]);
