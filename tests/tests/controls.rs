@@ -73,7 +73,7 @@ recorded_seeds! {
     single_change: SingleChange, 1;
     invalid_indexes: InvalidIndexes, 1;
     notification_order: NotificationOrder, 1;
-    notification_loss: NotificationLoss, 4;
+    notification_loss: NotificationLoss, 3;
     notification_lease: NotificationLease, 2;
     period_locks: PeriodLocks, 4;
     partition_exits: PartitionExits, 2;
