@@ -224,7 +224,7 @@ impl ClientIo {
     }
 
     /// `data` and the CopyData messages that have arrived behind it. Most clients send one for each row.
-    pub fn with_further_copy_data(&mut self, data: Bytes) -> Bytes {
+    pub(super) fn with_further_copy_data(&mut self, data: Bytes) -> Bytes {
         if data.len() >= COPY_READ_BYTES {
             return data;
         }
