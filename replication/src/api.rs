@@ -393,6 +393,14 @@ pub trait Directory: Send + Sync {
     fn first_range(&self) -> Option<Arc<RangeDescriptor>>;
     /// All known nodes, by id.
     fn nodes(&self) -> Vec<NodeInfo>;
+    /// One of them.
+    fn node(&self, id: NodeId) -> Option<NodeInfo> {
+        self.nodes().into_iter().find(|node| node.id == id)
+    }
+    /// Their number.
+    fn node_count(&self) -> usize {
+        self.nodes().len()
+    }
 }
 
 /// A node in the registry.

@@ -603,6 +603,10 @@ pub trait Kv: Send + Sync + fmt::Debug {
     fn node(&self) -> NodeId;
     /// All nodes that are known here, and where each stands.
     fn nodes(&self) -> Vec<NodeInfo>;
+    /// Their number. Unlike [`Kv::nodes`], it costs the same in a cluster of any size.
+    fn node_count(&self) -> usize {
+        self.nodes().len()
+    }
     /// In which forms stored values and scan programs may be written now.
     fn version(&self) -> ActiveVersion;
     /// `now().latest` of this gateway's clock: what `AS OF SYSTEM TIME` may not exceed.

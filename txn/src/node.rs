@@ -380,6 +380,10 @@ impl Kv for Node {
         self.gateway.router.nodes()
     }
 
+    fn node_count(&self) -> usize {
+        self.gateway.router.node_count()
+    }
+
     fn version(&self) -> ActiveVersion {
         self.version.clone()
     }

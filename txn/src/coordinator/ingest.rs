@@ -27,8 +27,8 @@ use crate::router::{Backoff, SendError, unexpected};
 
 /// Batches in flight while the statement fills the next one.
 const BATCHES_IN_FLIGHT: usize = 2;
-/// The first range of a load gets this fraction of [`INGEST_RANGE_BYTES`], since other tables may share its log.
-const FIRST_RANGE_DIVISOR: usize = 16;
+/// The first range of a load gets this fraction of [`INGEST_RANGE_BYTES`], less than a file. Writers of other tables may wait behind it in the log.
+const FIRST_RANGE_DIVISOR: usize = 64;
 
 /// The batches of a running load. Dropping them ends their retries.
 pub(super) struct Batches {
@@ -80,7 +80,7 @@ impl Txn {
         let load = self.new_storage.loads.get_mut(prefix).ok_or_else(not_running)?;
         let floor = load.owner.0.next();
         let batches = load.wait_for_batches(BATCHES_IN_FLIGHT - 1).await?;
-        if batches.bytes_until_split == 0 {
+        if batches.bytes_until_split < bytes {
             batches.bytes_until_split = INGEST_RANGE_BYTES.get();
             gateway.split_for_load(Key::copy_from_slice(first)).await;
         }
@@ -137,7 +137,7 @@ impl Gateway {
     /// Begins a range at `key`, so that the allocator can spread the load. One node gains nothing by that.
     async fn split_for_load(&self, key: Key) {
         let router = &self.router;
-        if router.nodes().len() > 1
+        if router.node_count() > 1
             && let Err(error) = router.ask(&key, &router.system_header(), &Request::Split { key: key.clone() }).await
         {
             tracing::debug!(%error, "a load goes on without a split");

@@ -369,6 +369,10 @@ impl Router {
         self.directory.nodes()
     }
 
+    pub(crate) fn node_count(&self) -> usize {
+        self.directory.node_count()
+    }
+
     /// The latest time at which all replicas on this node can be read here: led from here, or closed. Looked up anew after [`NEARBY_FRESH`].
     pub(crate) fn closed_nearby(&self) -> Timestamp {
         let mut nearby = self.nearby.lock();
@@ -608,7 +612,7 @@ impl Router {
 
     /// Whether replication or the registry of nodes has stopped hearing from `node`.
     pub(crate) fn looks_dead(&self, node: NodeId) -> bool {
-        self.host.is_lost(node) || !self.directory.nodes().iter().any(|info| info.id == node && info.live)
+        self.host.is_lost(node) || !self.directory.node(node).is_some_and(|info| info.live)
     }
 
     /// The header of requests that belong to no transaction.
