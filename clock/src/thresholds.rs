@@ -292,6 +292,17 @@ thresholds! {
     NEIGHBOUR_POINTS: usize = 16, 2;
     /// Deleted rows in a run from which later scans step over it.
     DEAD_RUN_ROWS: usize = 32, 2;
+
+    // Large clusters
+
+    /// Nodes up to which each one sends its status to all others.
+    FULL_MESH_NODES: usize = 16, 2;
+    /// Live neighbours that each node of a larger cluster chooses, beside the next node by id.
+    OVERLAY_NEIGHBOURS: usize = 3, 1;
+    /// Gateways that renew their leases through one relay. Fewer gateways use none.
+    LEASE_RELAY_GROUP: usize = 16, 2;
+    /// The least nodes of a copyset.
+    COPYSET_NODES: usize = 9, 3;
 }
 
 #[cfg(all(test, debug_assertions))]

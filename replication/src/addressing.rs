@@ -3,8 +3,11 @@
 //! ```text
 //!   0x01 ‖ end key of a range  →  its descriptor (postcard)
 //! ```
-//! The range of `k` is the first entry whose end key lies above `k`: one seek to `0x01 ‖ k ‖ 0x00`. Addresses of the first range
-//! (which holds this space) come from gossip, everything else from here.
+//! The range of `k` is the first entry whose end key lies above `k`: one seek to `0x01 ‖ k ‖ 0x00`. The address of the first range
+//! comes from gossip, everything else from here.
+//!
+//! From cluster version 10 this space splits like any other. The addresses of its own ranges sort first, and stay in the first range. So a lookup has
+//! two levels at most.
 //!
 //! The leaseholder publishes after every split, merge and membership change and when its lease starts (its predecessor may have died
 //! before it could). Entries are caches with a version: a writer replaces an entry only by one of a higher generation. That is
@@ -18,8 +21,8 @@ use std::time::Duration;
 use bytes::{BufMut, Bytes, BytesMut};
 use futures::StreamExt as _;
 use meridian_clock::{Entropy, TaskGroup};
-use meridian_storage::key::META_PREFIX;
-use meridian_storage::{Key, Span};
+use meridian_storage::key::{CLUSTER_PREFIX, META_PREFIX};
+use meridian_storage::{Key, Span, Version};
 use parking_lot::Mutex;
 use rand::Rng as _;
 use tokio::sync::Notify;
@@ -54,9 +57,17 @@ pub fn lookup_span(key: &[u8]) -> Span {
     Span::new(start.freeze(), Bytes::from_static(&[META_PREFIX + 1]))
 }
 
-/// Whether `key` is itself looked up in the first range, so that gossip must say where it is.
+/// The address of the last range of addresses. It is the last key that must be in the first range.
+const LAST_ROOT_KEY: &[u8] = &[META_PREFIX, CLUSTER_PREFIX];
+
+/// Whether `key` is an address or lies before them. Its range is the first one, or has its address there.
 pub fn in_first_range(key: &[u8]) -> bool {
     key.first().is_none_or(|first| *first <= META_PREFIX)
+}
+
+/// Whether a range may begin at `key`. Older binaries look for all addresses in the first range.
+pub(crate) fn may_split_at(key: &[u8], active: Version) -> bool {
+    !in_first_range(key) || key > LAST_ROOT_KEY && active >= Version::LARGE_CLUSTERS
 }
 
 /// A descriptor as an address entry.
@@ -120,7 +131,10 @@ impl AddressPublisher {
         let note_left = |left: usize| self.taken.store(left, std::sync::atomic::Ordering::Relaxed);
         let mut left: Vec<Arc<RangeDescriptor>> = std::mem::take(&mut *self.queue.lock()).into_values().collect();
         left.sort_by(|a, b| b.span.start.cmp(&a.span.start));
-        let mut failed = Vec::new();
+        // The other writes may have to find these ranges.
+        let of_addresses: Vec<_> = left.extract_if(.., |descriptor| descriptor.span.start.first() == Some(&META_PREFIX)).collect();
+        note_left(left.len() + of_addresses.len());
+        let mut failed = publish_batch(kv, of_addresses).await;
         while !left.is_empty() && failed.is_empty() {
             note_left(left.len());
             failed = publish_batch(kv, left.split_off(left.len().saturating_sub(BATCH_MAX))).await;
@@ -250,6 +264,14 @@ mod tests {
             assert_eq!(lookup(&kv, "y").await, None);
             assert_eq!(kv.scan(Span::prefix(vec![META_PREFIX])).await.unwrap().len(), 2);
         }
+    }
+
+    #[test]
+    fn the_addresses_of_the_ranges_of_addresses_stay_in_the_first_range() {
+        let (table, newest) = (address_key(b"\x10table"), Version::LARGE_CLUSTERS);
+        assert!(may_split_at(&table, newest) && !may_split_at(&table, Version::SPILLED_WRITES));
+        assert!(!may_split_at(&address_key(&table), newest) && !may_split_at(&address_key(&[CLUSTER_PREFIX]), newest));
+        assert!(may_split_at(b"\x10table", Version::OLDEST));
     }
 
     #[tokio::test]

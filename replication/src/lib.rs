@@ -13,6 +13,7 @@
 //!   addressing     where a range is, itself data in ranges
 //!   consistency    checksums of replicas compared
 //!   node_status    health, load and duty of a node
+//!   copysets       groups of nodes that share ranges only with each other
 //!   allocator      the next change of replicas for one range, as a pure function
 //!   registry       who is in the cluster: ids, joining, gossip, who is alive
 //!   placement      which node holds which replica: up-replication, repair, balance
@@ -24,9 +25,11 @@ pub mod allocator;
 pub mod api;
 pub(crate) mod closed;
 pub mod consistency;
+mod copysets;
 #[cfg(test)]
 #[path = "../../storage/src/forms.rs"]
 mod forms;
+mod hash;
 pub(crate) mod liveness;
 pub mod load_pattern;
 mod locality;

@@ -11,6 +11,9 @@ use serde::{Deserialize, Serialize};
 pub(crate) const SMALL_RANGE_BYTES: u64 = 4 << 20;
 /// A store reports its replica counts for this many tables, and as many indexes: those of which it has most.
 const TABLES_MAX: usize = 64;
+/// Sizes differ notably by more than this part of them, and by at least so many bytes.
+const NOTABLE_PART: u64 = 64;
+const NOTABLE_BYTES_MIN: u64 = 1 << 20;
 
 /// The prefix that all keys of a table share. The co-located tables of a database count as one table.
 pub(crate) type TablePrefix = [u8; 5];
@@ -74,6 +77,18 @@ impl StoreUsage {
 
     pub(crate) fn with_space(self, space: Option<DiskSpace>) -> Self {
         StoreUsage { available: space.map(|space| space.available), reserve: space.map_or(0, |space| space.reserve), ..self }
+    }
+
+    /// Whether placement could decide otherwise by `other`. A few writes make no such difference.
+    pub(crate) fn differs_notably(&self, other: &StoreUsage) -> bool {
+        let differ = |own: u64, other: u64| own.abs_diff(other) > (own.min(other) / NOTABLE_PART).max(NOTABLE_BYTES_MIN);
+        let space_differs = match (self.available, other.available) {
+            (Some(own), Some(other)) => differ(own, other),
+            (own, other) => own != other,
+        };
+        space_differs
+            || differ(self.bytes, other.bytes)
+            || (self.reserve, &self.tables, &self.indexes) != (other.reserve, &other.tables, &other.indexes)
     }
 
     /// The replicas of a table. `None`: the store has not reported it, and may have many.

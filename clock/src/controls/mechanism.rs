@@ -72,6 +72,14 @@ pub enum Mechanism {
     OverlaidRows,
     /// G6: weak locks move from the fast path into the lock table before a global lock enters it. Off: that lock does not see them.
     FastPathLocks,
+    /// G7: a relayed read extends a gateway's lease from the timestamp of that read. Off: from its arrival.
+    RelayedTimestamp,
+    /// The gateways of a large cluster renew their leases through relays. Off: each reads the rows of all members itself.
+    LeaseRelays,
+    /// The nodes of a large cluster pass changes of status on to a few neighbours. Off: each sends heartbeats to all others.
+    StatusOverlay,
+    /// The replicas of a range stay within one copyset. Off: they go to any node.
+    Copysets,
 }
 
 impl Mechanism {
@@ -108,6 +116,10 @@ impl Mechanism {
         Mechanism::ExchangeEnd,
         Mechanism::OverlaidRows,
         Mechanism::FastPathLocks,
+        Mechanism::RelayedTimestamp,
+        Mechanism::LeaseRelays,
+        Mechanism::StatusOverlay,
+        Mechanism::Copysets,
     ];
 
     /// All of them.

@@ -67,6 +67,14 @@ pub(super) struct Imbalance {
     pub step: f64,
 }
 
+impl std::ops::AddAssign for Imbalance {
+    fn add_assign(&mut self, other: Imbalance) {
+        self.difference += other.difference;
+        self.threshold += other.threshold;
+        self.step += other.step;
+    }
+}
+
 /// The usage of the stores that have reported it. Without any, only replicas are counted.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Stores {

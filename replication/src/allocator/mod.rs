@@ -7,11 +7,14 @@
 //!
 //! **Balance** counts replicas, bytes, free space, the replicas of each table, and the replicas and leases of each index (`balance`).
 //!
+//! **Copysets** come after diversity and before balance: a large cluster keeps the replicas of a range within one of them (`copyset_moves`).
+//!
 //! **No thrashing.** Surplus is removed only above the replication factor, never because nodes became fewer. A move for balance needs a difference that
 //! the move itself cannot turn round ([`Policy::slack`]), and nothing is balanced while a node of the range is silent. A lease that follows its load asks
 //! only that its new holder is live. [`demand`] says why that ends too, and when a replica goes ahead of the lease.
 
 pub(crate) mod balance;
+mod copyset_moves;
 mod decommission;
 pub mod demand;
 pub(crate) mod fit;
@@ -25,6 +28,7 @@ use self::demand::{Afar, Demand};
 use self::fit::{Misfit, Wanted};
 pub(crate) use self::system::system_voters;
 use crate::api::{Locality, NodeId, RangeDescriptor, ReplicaRole};
+use crate::copysets::Copysets;
 use crate::node_status::{Duty, Health, NodeStatus};
 use crate::span_config::SpanConfig;
 
@@ -130,6 +134,9 @@ struct View<'a> {
     wanted: Wanted<'a>,
     nodes: &'a [Candidate],
     stores: &'a Stores,
+    copysets: &'a Copysets,
+    /// The copyset that the range belongs to.
+    home: Option<usize>,
     footprint: Footprint,
     us: NodeId,
     demand: Option<&'a Demand>,
@@ -143,6 +150,7 @@ struct View<'a> {
 pub(crate) struct ClusterView<'a> {
     pub nodes: &'a [Candidate],
     pub stores: &'a Stores,
+    pub copysets: &'a Copysets,
     pub policy: &'a Policy,
     pub us: NodeId,
 }
@@ -172,7 +180,8 @@ pub fn next_action(
     us: NodeId,
     demand: Option<&Demand>,
 ) -> Action {
-    decide(range, Footprint::default(), wish, demand, ClusterView { nodes, stores: &Stores::default(), policy, us }).action
+    let cluster = ClusterView { nodes, stores: &Stores::default(), copysets: &Copysets::default(), policy, us };
+    decide(range, Footprint::default(), wish, demand, cluster).action
 }
 
 /// [`next_action`], with the sizes of the range and of the stores.
@@ -183,14 +192,15 @@ pub(crate) fn decide(
     demand: Option<&Demand>,
     cluster: ClusterView<'_>,
 ) -> Decision {
-    let ClusterView { nodes, stores, policy, us } = cluster;
+    let ClusterView { nodes, stores, copysets, policy, us } = cluster;
     if range.replicas.iter().any(|replica| !replica.role.stands()) {
         return Action::Finish.into();
     }
     let of =
         |role: ReplicaRole| range.replicas.iter().filter(|replica| replica.role == role).map(|replica| replica.node).collect::<Vec<_>>();
     let (voters, silent) = (of(ReplicaRole::Voter), of(ReplicaRole::NonVoter));
-    let view = View { policy, wanted: Wanted::new(policy, wish), nodes, stores, footprint, us, demand, voters, silent };
+    let (wanted, home) = (Wanted::new(policy, wish), copyset_moves::home_of(range, copysets));
+    let view = View { policy, wanted, nodes, stores, copysets, home, footprint, us, demand, voters, silent };
     let live = view.voters.iter().filter(|node| view.health(**node) == Health::Live).count();
     if live * 2 <= view.voters.len() {
         // Without a quorum no change can be made, whatever is wrong.
@@ -205,7 +215,7 @@ pub(crate) fn decide(
     if let Some(needed) = swap.filter(|swap| swap.gap == 0 || swap.gap == GAP_OF_FULL_NODE) {
         return needed;
     }
-    let better = view.prefer().or_else(|| view.tend_silent()).map(Decision::from).or(swap);
+    let better = view.prefer().or_else(|| view.tend_silent()).map(Decision::from).or_else(|| view.change_copyset(range)).or(swap);
     let for_load = || view.follow_load().or_else(|| view.bring_near()).map(Decision::from);
     better.or_else(for_load).or_else(|| view.balance_lease()).unwrap_or(Decision::from(Action::Nothing))
 }
@@ -219,8 +229,9 @@ pub fn attainable(wanted: usize, nodes: usize) -> usize {
 /// What a range would have if it were placed anew: its voters, its other replicas, and what stands against them.
 fn ideal(nodes: &[Candidate], policy: &Policy, wish: &SpanConfig) -> (usize, usize, Misfit) {
     let wanted = Wanted::new(policy, wish);
-    let (stores, footprint) = (&Stores::default(), Footprint::default());
-    let mut view = View { policy, wanted, nodes, stores, footprint, us: NodeId(0), demand: None, voters: Vec::new(), silent: Vec::new() };
+    let (stores, copysets, footprint, voters, silent) =
+        (&Stores::default(), &Copysets::default(), Footprint::default(), Vec::new(), Vec::new());
+    let mut view = View { policy, wanted, nodes, stores, copysets, home: None, footprint, us: NodeId(0), demand: None, voters, silent };
     let possible = nodes.iter().filter(|candidate| view.takes_replicas(candidate)).count();
     while view.voters.len() < attainable(wanted.voters(), possible)
         && let Some(node) = view.best_addition(&view.voters)
@@ -268,10 +279,10 @@ impl View<'_> {
         self.status(node).map_or(0, fullness)
     }
 
-    /// How unattractive a node is for a replica of this range: a lack of room first, then what it holds.
-    fn crowding(&self, node: NodeId) -> (bool, u64, NodeId) {
+    /// How unattractive a node is for a replica of this range: a lack of room first, then another copyset, then what it holds.
+    fn crowding(&self, node: NodeId) -> (bool, bool, u64, NodeId) {
         let weight = self.fullness(node) as f64 + self.stores.weight(node, self.footprint);
-        (!self.stores.has_spare_room(node, self.footprint), (weight * 16.0) as u64, node)
+        (!self.stores.has_spare_room(node, self.footprint), self.is_away(node), (weight * 16.0) as u64, node)
     }
 
     fn burden(&self, node: NodeId) -> u64 {
@@ -445,7 +456,7 @@ impl View<'_> {
             return None;
         }
         let now = self.misfit(&self.voters, &self.silent);
-        let mut best = (Reverse(now), 0, 0);
+        let mut best = (Reverse(now), 0, false, 0);
         let mut chosen = None;
         // The leaseholder's own replica comes last: of equal swaps those are better that need no lease move.
         let mut removable = self.voters.clone();
@@ -458,16 +469,17 @@ impl View<'_> {
                 let fit = self.misfit_with(&others, add);
                 let (before, after) = (self.worth(remove, &others), self.worth(add, &others));
                 let gain = if fit <= now { after.saturating_sub(before) } else { 0 };
-                let relief = if fit == now && after >= before && !self.silent.contains(&add) { self.relief(remove, add) } else { 0 };
-                if (Reverse(fit), gain, relief) > best {
-                    best = (Reverse(fit), gain, relief);
+                let is_as_good = fit == now && after >= before && !self.silent.contains(&add);
+                let (gathers, relief) = if is_as_good { (self.gathers(remove, add), self.relief(remove, add)) } else { (false, 0) };
+                if (Reverse(fit), gain, gathers, relief) > best {
+                    best = (Reverse(fit), gain, gathers, relief);
                     chosen = Some((remove, add));
                 }
             }
         }
-        let ((remove, add), (Reverse(fit), gain, relief)) = (chosen?, best);
+        let ((remove, add), (Reverse(fit), gain, gathers, relief)) = (chosen?, best);
         let why = if fit < now { Why::Wish } else { Why::Spread };
-        let for_balance = fit == now && gain == 0;
+        let for_balance = fit == now && gain == 0 && !gathers;
         let gap = if for_balance { relief } else { 0 };
         if remove == self.us {
             let why = if for_balance { Why::StepAside } else { why };
@@ -488,11 +500,15 @@ impl View<'_> {
             // This goes before the load and before the preferred place of the lease, so neither brings the lease back first.
             return GAP_OF_FULL_NODE;
         }
+        let Imbalance { difference, threshold, step } = self.imbalance(remove, add);
+        let may_go = || if remove == self.us { !self.is_held() } else { !self.afar(remove).nearly_below(self.afar(self.us)) };
+        if difference >= threshold && !self.is_away(add) && may_go() { (difference / step).ceil() as u64 } else { 0 }
+    }
+
+    fn imbalance(&self, remove: NodeId, add: NodeId) -> Imbalance {
         let (full, empty) = (self.fullness(remove), self.fullness(add));
         let counted = Imbalance { difference: full as f64 - empty as f64, threshold: self.slack(empty) as f64, step: 1.0 };
-        let Imbalance { difference, threshold, step } = self.stores.imbalance((remove, add), self.footprint, counted);
-        let may_go = || if remove == self.us { !self.is_held() } else { !self.afar(remove).nearly_below(self.afar(self.us)) };
-        if difference >= threshold && may_go() { (difference / step).ceil() as u64 } else { 0 }
+        self.stores.imbalance((remove, add), self.footprint, counted)
     }
 
     /// What would come from elsewhere if the lease were at `node`.
@@ -550,7 +566,8 @@ impl View<'_> {
         let now = self.misfit(&self.voters, &self.silent);
         let better = |add: NodeId| {
             let swapped = |old: &NodeId| self.misfit(&self.voters, &[&without(&self.silent, *old)[..], &[add]].concat());
-            let relieves = |old: &NodeId| self.stores.is_nearly_full(*old) && self.stores.has_spare_room(add, self.footprint);
+            let has_room = self.stores.has_spare_room(add, self.footprint);
+            let relieves = |old: &NodeId| self.stores.is_nearly_full(*old) && has_room || self.gathers(*old, add);
             let is_as_diverse = |old: &NodeId| self.worth(add, &without(&all, *old)) >= self.worth(*old, &all);
             self.silent.iter().any(|old| swapped(old) < now || relieves(old) && swapped(old) == now && is_as_diverse(old))
         };
@@ -585,7 +602,7 @@ impl View<'_> {
         if !self.heirs(&[&self.voters[..], &[add]].concat()).contains(&add) {
             return None;
         }
-        let remove = replaceable.max_by_key(|node| (self.crowding(*node).0, self.crowding(*node).1, Reverse(*node)))?;
+        let remove = replaceable.max_by_key(|node| (self.crowding(*node).0, self.crowding(*node).2, Reverse(*node)))?;
         Some(Action::Replace { add, remove, why: Why::Load })
     }
 

@@ -7,16 +7,24 @@ use super::steps::{Planned, Step};
 use crate::allocator::balance::Stores;
 use crate::allocator::{Action, Candidate, ClusterView, Policy};
 use crate::api::{NodeId, RangeDescriptor};
+use crate::copysets::Copysets;
 
 pub(super) struct Forecast {
     pub nodes: Vec<Candidate>,
     pub stores: Stores,
+    pub copysets: Arc<Copysets>,
     pub us: NodeId,
 }
 
 impl Forecast {
     pub fn view<'a>(&'a self, policy: &'a Policy) -> ClusterView<'a> {
-        ClusterView { nodes: &self.nodes, stores: &self.stores, policy, us: self.us }
+        ClusterView { nodes: &self.nodes, stores: &self.stores, copysets: &self.copysets, policy, us: self.us }
+    }
+
+    /// The nodes of this one's copyset, or all: those that act on the same imbalances.
+    pub fn peers(&self) -> Vec<Candidate> {
+        let own = self.copysets.of(self.us);
+        self.nodes.iter().filter(|node| own.is_none() || self.copysets.of(node.id) == own).cloned().collect()
     }
 
     /// Accounts for a step on a range that is asked for so many `requests` a second.
@@ -50,6 +58,7 @@ impl Forecast {
             (node.id, node.health as u8, node.duty, busy, node.load.replicas, node.load.leases, &node.locality).hash(&mut hasher);
         }
         self.stores.hash_coarsely(&mut hasher);
+        self.copysets.sets().hash(&mut hasher);
         hasher.finish()
     }
 }

@@ -11,10 +11,11 @@
 //!   3. add      while there are fewer voters than wanted and than nodes allow
 //!   4. replace  a voter on a dead node, on one that leaves, or where none may be
 //!   5. remove   a voter beyond what is wanted: dead first, then what wishes and diversity miss least
-//!   6. spread   swap a voter for one that stands where it is wanted, or on a node that makes the range survive more (region, then zone, then node)
+//!   6. spread   swap a voter for one that stands where it is wanted, or on a node that makes the range survive more (region, then zone, then node),
+//!               or in the copyset of the range
 //!   7. prefer   move the lease to where it is wanted
 //!   8. silent   replicas that do not vote: as many as wanted, where they are wanted
-//!   9. balance  swap a voter from a node with more replicas or bytes, or with less room, to another of the same worth
+//!   9. balance  swap a voter from a node with more replicas or bytes, or with less room, to another of the same worth; or begin a move to an emptier copyset
 //!  10. follow   move the lease to the voter from whose node (or at least region) clearly most requests come
 //!  11. lease    move it to a voter whose node has clearly less to do, unless the load would fetch it back
 //! ```

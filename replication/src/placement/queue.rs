@@ -36,6 +36,7 @@ use super::merge_schedule::MergeSchedule;
 use super::removal_gate::RemovalGate;
 use super::status::PlacementStatus;
 use super::steps::{Planned, Running, Step};
+use crate::addressing::may_split_at;
 use crate::allocator::balance::{Footprint, Stores};
 use crate::allocator::demand::{Demand, Workload};
 use crate::allocator::{Action, Candidate, Policy, Why, decide, system_voters};
@@ -294,7 +295,8 @@ impl ReplicateQueue {
         let usage = usage.map(|usage| usage.with_leases(ranges.iter().map(|range| &range.span.start[..])));
         self.registry.set_load(NodeLoad { replicas: self.admin.replica_count(), leases: ranges.len() as u64 }, requests);
         let nodes = self.registry.placement_statuses();
-        (asked, Forecast { stores: Stores::new(self.registry.exchange_usage(usage), &nodes), nodes, us: self.us })
+        let (stores, copysets) = (Stores::new(self.registry.exchange_usage(usage), &nodes), self.registry.copysets());
+        (asked, Forecast { nodes, stores, copysets, us: self.us })
     }
 
     /// The steps of this pass, the most urgent first; and whether nothing is wanted at all, now or when a pause is over.
@@ -306,7 +308,7 @@ impl ReplicateQueue {
         let (mut waiting, workload) = (self.waiting.lock(), self.workload.lock());
         waiting.retain(|id, _| ranges.binary_search_by_key(id, |range| range.id).is_ok());
         running.values().for_each(|planned| forecast.foresee(planned, 0));
-        let mut budget = self.budget(&forecast.nodes, now);
+        let mut budget = self.budget(&forecast.peers(), now);
         let (mut urgent, mut rationed, mut settled) = (Vec::new(), Vec::new(), true);
         for range in ranges {
             if running.contains_key(&range.id) || waiting.get(&range.id).is_some_and(|(until, _)| *until > now) {
@@ -351,15 +353,17 @@ impl ReplicateQueue {
         demand: Option<&Demand>,
         now: Instant,
     ) -> Option<Step> {
-        // The addressing range stays whole: gossip alone must be enough to find it.
-        if range.span.start.is_empty() || range.replicas.iter().any(|replica| !replica.role.stands()) {
+        if range.replicas.iter().any(|replica| !replica.role.stands()) {
             return None;
         }
         if let Some(key) = wishes.border_in(&range.span) {
             return Some(Step::Border(key));
         }
+        let version = self.registry.version().get();
         self.is_too_hot(range.id, nodes, demand?, now).then(|| self.admin.load_shape(range.id)).flatten().and_then(|shape| match shape {
-            LoadPattern::Halves(key) if range.span.contains(&key) && key > range.span.start => Some(Step::Halve(key)),
+            LoadPattern::Halves(key) if range.span.contains(&key) && key > range.span.start && may_split_at(&key, version) => {
+                Some(Step::Halve(key))
+            }
             shape => {
                 tracing::info!(range = %range.id, ?shape, "a range gets far more requests than its share, and no split would halve them");
                 None
@@ -495,15 +499,16 @@ impl ReplicateQueue {
 async fn looks(queue: Weak<ReplicateQueue>, interval: Duration) {
     let Some(changed) = queue.upgrade().map(|queue| queue.admin.wishes_changed()) else { return };
     loop {
-        let looked = {
+        let pause = {
             let Some(queue) = queue.upgrade() else { return };
             queue.look().await;
-            queue.stored_wishes.lock().is_some()
+            let has_looked = queue.stored_wishes.lock().is_some();
+            if has_looked { queue.registry.poll_period(interval) } else { interval / 10 }
         };
         tokio::select! {
             biased;
             () = changed.notified() => {}
-            () = tokio::time::sleep(if looked { interval } else { interval / 10 }) => {}
+            () = tokio::time::sleep(pause) => {}
         }
     }
 }

@@ -208,7 +208,7 @@ impl Registry {
         }
     }
 
-    fn have_all_look(&self) {
+    pub(super) fn have_all_look(&self) {
         let us = self.transport.local();
         let others: Vec<NodeId> = self.table.lock().records().filter(|record| record.id != us && !record.removed).map(|r| r.id).collect();
         others.into_iter().for_each(|node| self.tell(node, encode(&Gossip::Look)));

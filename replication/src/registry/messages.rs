@@ -8,6 +8,7 @@ use tokio::time::Instant;
 
 use super::Registry;
 use super::init::NO_CLUSTER;
+use super::overlay::Reason;
 use super::records::{Answer, Call, Gossip, Identity, Question, Said, VERSION, encode};
 use crate::api::NodeId;
 use crate::transport::{Handler, NOBODY, Service, TrafficClass};
@@ -45,6 +46,8 @@ impl Registry {
                 if record.id != from {
                     return tracing::warn!(peer = %from, "a heartbeat in the name of {}", record.id);
                 }
+                // All nodes get an announcement, and one answer is enough.
+                let is_announcement = said.changes.as_ref().is_some_and(|changes| changes.reason == Reason::Announcement);
                 let (news, reply) = {
                     let mut table = self.table.lock();
                     if table.record(from).is_some_and(|known| known.removed) {
@@ -57,7 +60,10 @@ impl Registry {
                     table.set_usage(from, said.usage);
                     let we_know_more =
                         table.digest() != digest || table.first_range().is_some_and(|first| first.generation > first_generation);
-                    (news, we_know_more.then(|| encode(&Gossip::Knowledge(table.knowledge()))))
+                    if self.overlay.lock().receive(from, said.changes, now) {
+                        self.heartbeat_now.notify_one();
+                    }
+                    (news, (we_know_more && !is_announcement).then(|| encode(&Gossip::Knowledge(table.knowledge()))))
                 };
                 if news {
                     self.connect_all();

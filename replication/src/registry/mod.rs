@@ -3,7 +3,8 @@
 //! **Ids and records** are data in ranges ([`records`]), written by compare-and-set through [`SystemKv`]. **Who is alive** is not: every node
 //! tells every other `I am here` twice a second, with a digest of the records that it knows; whoever knows other ones answers with all of
 //! them, and with the newest descriptor of the first range, where range addressing begins. So a node can find its way ([`Directory`])
-//! before it can read a single range, and after all ranges have moved while it was away: it also keeps what it knew in its store.
+//! before it can read a single range, and after all ranges have moved while it was away: it also keeps what it knew in its store. In a large
+//! cluster a node tells only a few neighbours, which pass changes on (`overlay`).
 //!
 //! **Joining.**
 //! ```text
@@ -21,11 +22,13 @@
 //! is told so by everyone it speaks to, and stands down ([`Registry::standing`]). One that is to leave is emptied first (`duty`).
 
 mod advertised_address;
+mod copysets;
 mod duty;
 mod foreign_cluster;
 mod founding;
 mod init;
 mod messages;
+mod overlay;
 mod peer_count;
 mod records;
 mod rounds;
@@ -51,11 +54,13 @@ use tokio::time::Instant;
 
 use crate::allocator::Policy;
 use crate::api::{Directory, Locality, NodeId, NodeInfo, RangeDescriptor, RangeHost, StoreUsage, SystemError, SystemKv};
+use crate::copysets::Copysets;
 pub use crate::node_status::{Duty, Health, NodeLoad, NodeStatus};
-use crate::transport::{Service, Transport, TransportError};
+use crate::transport::{NOBODY, Service, Transport, TransportError};
 pub use duty::{Member, Order, manage};
 use founding::Founding;
 pub use init::{Initialised, SET_ASIDE_META_KEY, init};
+use overlay::Overlay;
 use records::{Abilities, Answer, Call, Knowledge, Question, VERSION, decode, encode};
 pub use records::{Addresses, ClusterRecord, Identity, NodeRecord, UpgradeStatus, cluster_key, last_node_key, node_key, node_span};
 use rounds::{heartbeats, jittered, refreshes};
@@ -178,6 +183,11 @@ pub struct Registry {
     kv: OnceLock<Arc<dyn SystemKv>>,
     host: OnceLock<Arc<dyn RangeHost>>,
     table: Mutex<Table>,
+    /// Locked after `table`.
+    overlay: Mutex<Overlay>,
+    /// The next heartbeats are due early.
+    heartbeat_now: Arc<Notify>,
+    copysets: Mutex<Arc<Copysets>>,
     /// What this node holds, and the requests a second that it answers.
     own_load: Mutex<(NodeLoad, u64)>,
     changes: watch::Sender<u64>,
@@ -226,6 +236,9 @@ impl Registry {
             kv: OnceLock::new(),
             host: OnceLock::new(),
             table: Mutex::new(table),
+            overlay: Mutex::new(Overlay::new(NOBODY, 0, options.live_window)),
+            heartbeat_now: Arc::default(),
+            copysets: Mutex::default(),
             own_load: Mutex::default(),
             changes: watch::Sender::new(0),
             standing: watch::Sender::new(Standing::Member),
@@ -266,6 +279,8 @@ impl Registry {
             record
         };
         tracing::info!(node = %us.node, cluster = format!("{:032x}", us.cluster), incarnation = record.incarnation, "identity established");
+        let process = crate::hash::pair(self.entropy.fork("overlay").rng().random(), record.incarnation);
+        *self.overlay.lock() = Overlay::new(us.node, process, self.options.live_window);
         self.connect_all();
         self.changed()?;
         let registry = Arc::downgrade(self);
@@ -359,10 +374,23 @@ impl Registry {
 
     /// How `node` does.
     pub fn health(&self, node: NodeId) -> Health {
-        if self.identity.get().is_some_and(|us| us.node == node) {
-            return Health::Live;
+        self.health_in(&self.table.lock(), node, Instant::now())
+    }
+
+    fn health_in(&self, table: &Table, node: NodeId, now: Instant) -> Health {
+        let is_own = self.identity.get().is_some_and(|us| us.node == node);
+        if is_own { Health::Live } else { table.health(node, now, self.options.live_window, self.options.dead_after) }
+    }
+
+    fn info(&self, table: &Table, record: &NodeRecord, now: Instant) -> NodeInfo {
+        NodeInfo {
+            id: record.id,
+            rpc_address: record.addresses.rpc.clone(),
+            sql_address: record.addresses.sql.clone(),
+            http_address: record.addresses.http.clone(),
+            locality: record.locality.clone(),
+            live: self.health_in(table, record.id, now) == Health::Live,
         }
-        self.table.lock().health(node, Instant::now(), self.options.live_window, self.options.dead_after)
     }
 
     /// All nodes, by id.
@@ -372,7 +400,7 @@ impl Registry {
         let (table, now) = (self.table.lock(), Instant::now());
         let status = |record: &NodeRecord| {
             let (id, own) = (record.id, us == Some(record.id));
-            let health = if own { Health::Live } else { table.health(id, now, self.options.live_window, self.options.dead_after) };
+            let health = self.health_in(&table, id, now);
             let (load, requests) = if own { (own_load, own_requests) } else { (table.load(id), table.requests(id)) };
             NodeStatus { id, locality: record.locality.clone(), health, load, requests, duty: table.duty(id) }
         };
@@ -592,20 +620,17 @@ impl Directory for Registry {
     }
 
     fn nodes(&self) -> Vec<NodeInfo> {
-        let health: Vec<_> = self.statuses().into_iter().map(|status| (status.id, status.health)).collect();
+        let (table, now) = (self.table.lock(), Instant::now());
+        table.records().map(|record| self.info(&table, record, now)).collect()
+    }
+
+    fn node(&self, id: NodeId) -> Option<NodeInfo> {
         let table = self.table.lock();
-        let info = |(id, health): (NodeId, Health)| {
-            let record = table.record(id)?;
-            Some(NodeInfo {
-                id,
-                rpc_address: record.addresses.rpc.clone(),
-                sql_address: record.addresses.sql.clone(),
-                http_address: record.addresses.http.clone(),
-                locality: record.locality.clone(),
-                live: health == Health::Live,
-            })
-        };
-        health.into_iter().filter_map(info).collect()
+        table.record(id).map(|record| self.info(&table, record, Instant::now()))
+    }
+
+    fn node_count(&self) -> usize {
+        self.table.lock().count()
     }
 }
 

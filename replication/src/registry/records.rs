@@ -3,6 +3,7 @@
 //! ```text
 //!   0x02 ‖ 'c'               the cluster: its id and the version that founded it
 //!   0x02 ‖ 'i' ‖ "node"      the last node id given out (u32); absent: only node 1, the founder, has one
+//!   0x02 ‖ 'k'               the copysets, each a list of node ids; only in a large cluster
 //!   0x02 ‖ 'n' ‖ id u32      a node: NodeRecord, and behind it what its binary and flags are, and what is wanted of it (Abilities)
 //!   0x02 ‖ 'v'               the active version (u32); absent: the oldest
 //! ```
@@ -19,6 +20,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::duty::{Member, Order};
+use super::overlay::Changes;
 use crate::api::{Locality, NodeId, RangeDescriptor};
 use crate::node_status::{Duty, NodeLoad};
 use crate::store_usage::StoreUsage;
@@ -54,6 +56,11 @@ pub fn node_key(node: NodeId) -> Key {
 /// Where all node records are.
 pub fn node_span() -> Span {
     Span::prefix(cluster_key_of(b'n', &[]))
+}
+
+/// Where the copysets are.
+pub(super) fn copysets_key() -> Key {
+    cluster_key_of(b'k', &[])
 }
 
 /// Where the active version is.
@@ -160,19 +167,22 @@ pub(super) struct Said {
     pub requests: u64,
     /// Of `Heartbeat`, from cluster version 10.
     pub usage: Option<StoreUsage>,
+    /// Of `Heartbeat` in a large cluster, from cluster version 10.
+    pub changes: Option<Changes>,
 }
 
 impl Said {
     pub fn encode(&self) -> Bytes {
         with_fields(&self.gossip, |fields| {
             fields.field(Version::OLDEST, 1, &self.requests)?;
-            fields.field(Version::OLDEST, 2, &self.usage)
+            fields.field(Version::OLDEST, 2, &self.usage)?;
+            fields.field(Version::OLDEST, 3, &self.changes)
         })
     }
 
     pub fn decode(bytes: &[u8]) -> Result<Self, String> {
         let (gossip, mut fields) = read::<Gossip>(bytes)?;
-        Ok(Said { gossip, requests: field(&mut fields, 1)?, usage: field(&mut fields, 2)? })
+        Ok(Said { gossip, requests: field(&mut fields, 1)?, usage: field(&mut fields, 2)?, changes: field(&mut fields, 3)? })
     }
 }
 
@@ -323,7 +333,8 @@ mod tests {
         assert_eq!(Call::decode(&call.encode()).unwrap(), call);
         assert_eq!(Call::of(Question::Nodes).encode(), encode(&Question::Nodes), "nothing added, nothing changed");
 
-        let said = Said { gossip: Gossip::YouAreRemoved, requests: 300, usage: Some(StoreUsage::of([(&b"a"[..], 7)], None)) };
+        let said =
+            Said { gossip: Gossip::YouAreRemoved, requests: 300, usage: Some(StoreUsage::of([(&b"a"[..], 7)], None)), changes: None };
         assert_eq!(decode::<Gossip>(&said.encode()).unwrap(), Gossip::YouAreRemoved);
         assert_eq!(Said::decode(&said.encode()).unwrap(), said);
         assert_eq!(Said::decode(&encode(&Gossip::Look)).unwrap().requests, 0);

@@ -4,11 +4,23 @@ use std::sync::Weak;
 use std::time::Duration;
 
 use meridian_clock::Rng;
+use meridian_clock::controls::Mechanism;
+use meridian_clock::thresholds::FULL_MESH_NODES;
+use meridian_storage::Version;
 use meridian_storage::key::KEY_MIN;
 use rand::Rng as _;
+use tokio::time::{Instant, sleep, timeout};
 
-use super::records::{Gossip, Knowledge, Said};
-use super::{Registry, RegistryError, RegistryOptions};
+use super::overlay::{Changes, Load, Reason};
+use super::records::{Gossip, Knowledge, NodeRecord, Said};
+use super::table::Table;
+use super::{Health, Registry, RegistryError, RegistryOptions};
+use crate::api::NodeId;
+
+/// Urgent heartbeats keep this distance.
+const HEARTBEAT_PAUSE_MIN: Duration = Duration::from_millis(100);
+/// Beyond this many nodes, each polls the cluster's state less often, so that the rate at its leaseholder stays the same.
+const POLLING_NODES: f64 = 32.0;
 
 pub(super) fn jittered(pause: Duration, rng: &mut Rng) -> Duration {
     pause.mul_f64(rng.random_range(0.75..1.25))
@@ -16,18 +28,22 @@ pub(super) fn jittered(pause: Duration, rng: &mut Rng) -> Duration {
 
 /// Tells the other nodes that this one is alive, and notices those that have fallen silent.
 pub(super) async fn heartbeats(registry: Weak<Registry>, interval: Duration, mut rng: Rng) {
-    let mut healths = Vec::new();
+    let Some(urgent) = registry.upgrade().map(|registry| registry.heartbeat_now.clone()) else { return };
+    let (mut healths, mut is_first) = (Vec::new(), true);
     loop {
         {
             let Some(registry) = registry.upgrade() else { return };
-            registry.heartbeat();
-            let now: Vec<_> = registry.statuses().into_iter().map(|status| (status.id, status.health)).collect();
+            registry.heartbeat(std::mem::take(&mut is_first));
+            let now = registry.healths();
             if now != healths {
                 registry.changes.send_modify(|_| {});
                 healths = now;
             }
         }
-        tokio::time::sleep(jittered(interval, &mut rng)).await;
+        let began = Instant::now();
+        if timeout(jittered(interval, &mut rng), urgent.notified()).await.is_ok() {
+            sleep(HEARTBEAT_PAUSE_MIN.saturating_sub(began.elapsed())).await;
+        }
     }
 }
 
@@ -36,7 +52,7 @@ pub(super) async fn refreshes(registry: Weak<Registry>, options: RegistryOptions
     let mut registered = false;
     let Some(look) = registry.upgrade().map(|registry| registry.look.clone()) else { return };
     loop {
-        {
+        let period = {
             let Some(registry) = registry.upgrade() else { return };
             if let Some(why) = registry.among_strangers().await {
                 registry.stop_serving(why);
@@ -49,12 +65,13 @@ pub(super) async fn refreshes(registry: Weak<Registry>, options: RegistryOptions
             if registered {
                 registry.heed(registry.refresh().await);
             }
-        }
-        let pause = jittered(if registered { options.refresh } else { options.retry }, &mut rng);
+            if registry.keeps_copysets() { options.refresh } else { registry.poll_period(options.refresh) }
+        };
+        let pause = jittered(if registered { period } else { options.retry }, &mut rng);
         tokio::select! {
             biased;
             () = look.notified(), if registered => {}
-            () = tokio::time::sleep(pause) => {}
+            () = sleep(pause) => {}
         }
     }
 }
@@ -77,29 +94,58 @@ impl Registry {
     async fn refresh(&self) -> Result<(), RegistryError> {
         let members = self.members().await?;
         self.note_duties(members.iter().map(|(record, abilities)| (record.id, abilities.duty)));
-        let records = members.iter().map(|(record, _)| record.clone()).collect();
-        self.learn(Knowledge { records, first_range: None })?;
+        let records: Vec<NodeRecord> = members.iter().map(|(record, _)| record.clone()).collect();
+        self.learn(Knowledge { records: records.clone(), first_range: None })?;
+        self.refresh_copysets(&records).await?;
         self.tend_upgrade(&members).await
     }
 
-    fn heartbeat(&self) {
+    /// The pause between two polls of cluster state whose changes are also announced. `base`: that of a small cluster.
+    pub(crate) fn poll_period(&self, base: Duration) -> Duration {
+        let factor = self.table.lock().members().count() as f64 / POLLING_NODES;
+        if factor > 1.0 { base.mul_f64(factor) } else { base }
+    }
+
+    fn healths(&self) -> Vec<(NodeId, Health)> {
+        let (table, now) = (self.table.lock(), Instant::now());
+        table.records().map(|record| (record.id, self.health_in(&table, record.id, now))).collect()
+    }
+
+    /// `is_first`: all nodes are to hear of this process at once.
+    fn heartbeat(&self, is_first: bool) {
         if let Some(replica) = self.host.get().and_then(|host| host.replica_for_key(KEY_MIN)) {
             self.publish_first_range(&replica.descriptor());
         }
         let us = self.transport.local();
-        let (message, peers) = {
-            let table = self.table.lock();
+        let (mut said, receivers) = {
+            let mut table = self.table.lock();
             let Some(record) = table.record(us).cloned() else { return };
             let first_generation = table.first_range().map_or(0, |first| first.generation);
-            let (load, requests) = *self.own_load.lock();
-            let gossip = Gossip::Heartbeat { record, load, digest: table.digest(), first_generation };
-            (
-                Said { gossip, requests, usage: table.usage(us) }.encode(),
-                table.records().filter(|r| r.id != us && !r.removed).map(|r| r.id).collect::<Vec<_>>(),
-            )
+            let ((held, requests), usage) = (*self.own_load.lock(), table.usage(us));
+            let gossip = Gossip::Heartbeat { record, load: held, digest: table.digest(), first_generation };
+            let receivers = self.receivers(&mut table, Load { held, requests, usage: usage.clone() }, is_first);
+            (Said { gossip, requests, usage, changes: None }, receivers)
         };
-        for peer in peers {
-            self.tell(peer, message.clone());
+        for (peer, changes) in receivers {
+            said.changes = changes;
+            self.tell(peer, said.encode());
         }
+    }
+
+    /// The nodes that get a heartbeat now: all, or the neighbours in the overlay.
+    fn receivers(&self, table: &mut Table, load: Load, is_first: bool) -> Vec<(NodeId, Option<Changes>)> {
+        let (us, now) = (self.transport.local(), Instant::now());
+        let others: Vec<NodeId> = table.members().filter(|node| *node != us).collect();
+        if others.len() < FULL_MESH_NODES.get() || !self.version().allows(Version::LARGE_CLUSTERS) || Mechanism::StatusOverlay.is_off() {
+            table.set_reachable(&Default::default(), now);
+            return others.into_iter().map(|node| (node, None)).collect();
+        }
+        let mut overlay = self.overlay.lock();
+        overlay.publish(load, now);
+        table.set_reachable(&overlay.reachable(), now);
+        let members: Vec<_> = others.iter().map(|node| (*node, self.health_in(table, *node, now) == Health::Live)).collect();
+        let announcements: Vec<_> =
+            others.iter().filter(|_| is_first).map(|node| (*node, overlay.no_changes(*node, Reason::Announcement))).collect();
+        announcements.into_iter().chain(overlay.heartbeats(&members, now)).map(|(node, changes)| (node, Some(changes))).collect()
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::overlay::Status;
 use super::records::{Knowledge, NODES_MAX, NodeRecord};
 use crate::api::{NodeId, RangeDescriptor};
 use crate::node_status::{Duty, Health, NodeLoad};
@@ -23,6 +24,11 @@ struct Entry {
     heard: Instant,
     /// It has spoken itself since this node started.
     spoke: bool,
+    /// Whether the overlay leads to it, and when it last did.
+    is_reachable: bool,
+    reached: Instant,
+    /// The version of the status that `load`, `requests` and `usage` were last taken from.
+    status_version: (u64, u64),
 }
 
 /// The nodes and the first range.
@@ -92,8 +98,19 @@ impl Table {
         match self.entries.get_mut(&record.id) {
             None if full => return false,
             None => {
-                let entry =
-                    Entry { load: NodeLoad::default(), requests: 0, usage: None, duty: Duty::default(), heard: now, spoke: false, record };
+                let (load, requests, usage, duty, status_version) = Default::default();
+                let entry = Entry {
+                    record,
+                    load,
+                    requests,
+                    usage,
+                    duty,
+                    heard: now,
+                    spoke: false,
+                    is_reachable: false,
+                    reached: now,
+                    status_version,
+                };
                 self.entries.insert(entry.record.id, entry);
             }
             Some(entry) => {
@@ -130,13 +147,37 @@ impl Table {
         }
     }
 
+    /// Takes in the nodes that the overlay leads to now.
+    pub fn set_reachable(&mut self, reachable: &BTreeMap<NodeId, Option<&Status>>, now: Instant) {
+        for (node, entry) in &mut self.entries {
+            let found = reachable.get(node);
+            entry.is_reachable = found.is_some();
+            let Some(status) = found else { continue };
+            entry.reached = now;
+            if let Some(Status { version, load, .. }) = status.filter(|status| status.version != entry.status_version) {
+                (entry.status_version, entry.load, entry.requests, entry.usage) = (*version, load.held, load.requests, load.usage.clone());
+            }
+        }
+    }
+
+    /// The nodes that were not removed.
+    pub fn members(&self) -> impl Iterator<Item = NodeId> {
+        self.records().filter(|record| !record.removed).map(|record| record.id)
+    }
+
+    /// The number of records.
+    pub fn count(&self) -> usize {
+        self.entries.len()
+    }
+
     /// How a node does. One that is not known at all is dead.
     pub fn health(&self, node: NodeId, now: Instant, live_window: Duration, dead_after: Duration) -> Health {
         let Some(entry) = self.entries.get(&node) else { return Health::Dead };
-        match now.saturating_duration_since(entry.heard) {
+        let is_heard = entry.spoke && now.saturating_duration_since(entry.heard) < live_window;
+        match now.saturating_duration_since(entry.heard.max(entry.reached)) {
             _ if entry.record.removed => Health::Dead,
             silent if silent >= dead_after => Health::Dead,
-            silent if silent < live_window && entry.spoke => Health::Live,
+            _ if is_heard || entry.is_reachable => Health::Live,
             _ => Health::Suspect,
         }
     }

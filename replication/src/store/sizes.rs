@@ -12,6 +12,7 @@ use tokio::time::MissedTickBehavior;
 
 use super::context::Context;
 use super::handle::ReplicaHandle;
+use crate::addressing::may_split_at;
 use crate::api::RangeReplica as _;
 use crate::store_usage::StoreUsage;
 
@@ -90,18 +91,17 @@ pub(super) async fn run(ctx: Arc<Context>) {
 async fn split_if_too_large(ctx: &Context, handle: &ReplicaHandle) {
     let descriptor = handle.descriptor();
     let (span, limit) = (&descriptor.span, ctx.size_limit(&descriptor.span.start));
-    // The addressing range stays whole: gossip alone must be enough to find it.
-    if span.start.is_empty() || handle.size.bytes() <= limit {
+    if handle.size.bytes() <= limit {
         return;
     }
     match middle_key(ctx, span, limit) {
-        Ok(Some(key)) => {
+        Ok(Some(key)) if may_split_at(&key, ctx.transport.version().get()) => {
             tracing::info!(range = %handle.range_id(), ?key, "range is too large and is split");
             if let Err(error) = handle.split(key).await {
                 tracing::info!(range = %handle.range_id(), %error, "split by size did not happen");
             }
         }
-        Ok(None) => {}
+        Ok(_) => {}
         Err(error) => tracing::warn!(range = %handle.range_id(), %error, "size of range unknown"),
     }
 }

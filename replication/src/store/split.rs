@@ -9,6 +9,7 @@ use tokio::sync::oneshot;
 
 use super::codec::{self, AdminCommand, Release};
 use super::replica::{Replica, Waiter};
+use crate::addressing::may_split_at;
 use crate::api::{AdminError, INITIAL_TERM, RangeId, Term};
 
 impl Replica {
@@ -24,6 +25,10 @@ impl Replica {
         }
         if !descriptor.span.contains(&key) {
             let _ = done.send(Err(AdminError::Invalid(format!("the key lies outside {}", self.range))));
+            return;
+        }
+        if !may_split_at(&key, self.ctx.transport.version().get()) {
+            let _ = done.send(Err(AdminError::Invalid("the key must stay in the first range".into())));
             return;
         }
         if codec::is_joint(&descriptor) || self.leadership.split_in_flight || self.transfer.is_some() {

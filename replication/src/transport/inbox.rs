@@ -245,6 +245,11 @@ impl Pending {
         }
     }
 
+    /// Whether no call waits for its answer.
+    pub fn is_empty(&self) -> bool {
+        self.calls.lock().is_empty()
+    }
+
     /// Ends all calls without an answer.
     pub fn fail_all(&self, error: &TransportError) {
         let calls = std::mem::take(&mut *self.calls.lock());

@@ -1,8 +1,8 @@
 //! Exchanges reports and samples between nodes.
 //!
-//! Every node asks every live peer for its [`Report`] and its new samples, every five seconds and whenever a health page refreshes. So a node
-//! still has the history of a peer that died, and a restarted node gets the peers' history back. The duration of the call is the measured round
-//! trip.
+//! Every node asks its live peers for their [`Report`] and their new samples every five seconds. So a node still has the history of a peer that died,
+//! and a restarted node gets the peers' history back. In a large cluster it asks only the next few by id, and all of them whenever a health page
+//! refreshes. The duration of the call is the measured round trip.
 //!
 //! A message is [`MESSAGE_TAG`] followed by JSON, on `Service::Sql`. Nodes send it only from cluster version 8.
 
@@ -13,6 +13,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::join_all;
+use meridian_clock::thresholds::FULL_MESH_NODES;
 use meridian_replication::api::{NodeId, RangeHost as _};
 use meridian_replication::registry::Health;
 use meridian_replication::transport::{Handler, Service, TrafficClass, Transport};
@@ -89,7 +90,7 @@ pub(super) struct Monitor {
     transport: Arc<dyn Transport>,
     gauges: Mutex<Gauges>,
     observed: Mutex<BTreeMap<NodeId, Observed>>,
-    /// When the last round ended. Held during a round, so that only one runs.
+    /// When the last round ended, if it asked all peers. Held during a round, so that only one runs.
     last_round: tokio::sync::Mutex<Option<Instant>>,
 }
 
@@ -102,7 +103,7 @@ impl Monitor {
         let gatherer = monitor.clone();
         node.tasks.spawn(async move {
             loop {
-                gatherer.gather().await;
+                gatherer.gather_from(FULL_MESH_NODES.get()).await;
                 tokio::time::sleep(Duration::from_secs(SAMPLE_SECONDS)).await;
             }
         });
@@ -120,20 +121,26 @@ impl Monitor {
 
     /// Brings the reports and histories of all live nodes up to date, within twice [`ANSWER_TIMEOUT`].
     pub async fn gather(&self) {
+        self.gather_from(usize::MAX).await;
+    }
+
+    /// The same for at most so many peers.
+    async fn gather_from(&self, most: usize) {
         let mut last_round = self.last_round.lock().await;
         if last_round.is_some_and(|ended| ended.elapsed() < ROUND_REUSE) {
             return;
         }
         let (here, members) = (self.node.id(), self.node.registry.statuses());
+        let mut peers: Vec<NodeId> = members.iter().filter(|m| m.id != here && m.health == Health::Live).map(|m| m.id).collect();
+        peers.sort_by_key(|peer| (*peer < here, *peer));
         if self.transport.version().allows(Version::GATEWAY_LEASES) {
-            let peers = members.iter().filter(|member| member.id != here && member.health == Health::Live);
-            join_all(peers.map(|peer| self.ask(peer.id))).await;
+            join_all(peers.iter().take(most).map(|peer| self.ask(*peer))).await;
         }
         let (report, expired) = (self.own_report(), self.now().saturating_sub(HISTORY_SECONDS));
         let mut observed = self.observed.lock();
         observed.retain(|id, node| node.history.newest_time() > expired || members.iter().any(|member| member.id == *id));
         observed.entry(here).or_default().report = Some((report, Instant::now()));
-        *last_round = Some(Instant::now());
+        *last_round = (peers.len() <= most).then(Instant::now);
     }
 
     /// Reads what is known of the nodes.

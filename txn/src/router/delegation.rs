@@ -35,8 +35,7 @@ impl Router {
     pub(crate) fn is_led_beside(&self, route: &Route, node: NodeId) -> bool {
         let Target::Remote(leader) = route.target else { return false };
         leader == node || {
-            let nodes = self.directory.nodes();
-            let region = |id: NodeId| nodes.iter().find(|other| other.id == id).map(|other| other.locality.tier("region"));
+            let region = |id: NodeId| self.directory.node(id).map(|info| info.locality.tier("region").map(str::to_owned));
             region(leader) == region(node)
         }
     }

@@ -1,12 +1,12 @@
 //! Range addressing: `META_PREFIX ‖ end key` → descriptor, itself in ranges. The first range, where addressing begins, comes from the directory.
 //!
-//! A lookup reads one page of one range at the present time. What it finds may be outdated a moment later. Then the request is refused, and the cache
+//! A lookup reads one page of one range at the present time, after finding that range in the first one if it is not cached. What it finds may be outdated a moment later. Then the request is refused, and the cache
 //! learns the new descriptor.
 
 use meridian_replication::api::RangeDescriptor;
-use meridian_storage::Span;
 use meridian_storage::key::META_PREFIX;
 use meridian_storage::mvcc::Direction;
+use meridian_storage::{Key, Span};
 
 use super::{Backoff, Route, Router, SendError, Target, unexpected, voters};
 use crate::api::{Columns, KvError, Trips};
@@ -45,7 +45,7 @@ impl Router {
     pub(super) async fn lookup(&self, key: &[u8]) -> Result<Option<RangeDescriptor>, KvError> {
         let first = self.directory.first_range();
         if let Some(first) = &first
-            && (first.span.contains(key) || key.first().is_none_or(|b| *b <= META_PREFIX))
+            && first.span.contains(key)
         {
             return Ok(Some((**first).clone()));
         }
@@ -83,26 +83,34 @@ impl Router {
     }
 
     /// Some descriptors from the beginning of a span on.
-    async fn page_from(&self, span: Span, limit: u64) -> Result<Vec<RangeDescriptor>, KvError> {
-        let scan = entries(span.clone(), limit);
+    async fn page_from(&self, mut span: Span, limit: u64) -> Result<Vec<RangeDescriptor>, KvError> {
+        let mut backoff = Backoff::new();
+        while !span.is_empty() && self.directory.first_range().is_some() {
+            if self.addressing_route(&span).is_none() {
+                let found = self.page_of_range(&addressing_from(&span.start), 1).await?;
+                found.iter().flat_map(|(page, _)| page).for_each(|descriptor| self.cache.write().insert(descriptor));
+            }
+            match self.page_of_range(&span, limit).await? {
+                Some((page, end)) if page.is_empty() => span.start = end,
+                Some((page, _)) => return Ok(page),
+                None => backoff.pause(self, "a range of range addressing cannot be found").await?,
+            }
+        }
+        Ok(Vec::new())
+    }
+
+    /// The same within one range, and the end of that range. `None`: the range is not known.
+    async fn page_of_range(&self, span: &Span, limit: u64) -> Result<Option<(Vec<RangeDescriptor>, Key)>, KvError> {
         let header = self.system_header();
         let mut backoff = Backoff::new();
         loop {
-            let Some(route) = self.addressing_route(&span) else { return Ok(Vec::new()) };
-            let mut scan = scan.clone();
-            scan.span = match span.intersect(&route.span) {
-                Some(part) => part,
-                None => return Ok(Vec::new()),
-            };
-            match self.send(&route, &header, Request::Scan(scan)).await {
+            let Some(route) = self.addressing_route(span) else { return Ok(None) };
+            let Some(span) = span.intersect(&route.span) else { return Ok(None) };
+            match self.send(&route, &header, Request::Scan(entries(span.clone(), limit))).await {
                 Ok(Response::Page(page)) => {
                     let decode = |(_, value): &(_, bytes::Bytes)| postcard::from_bytes(value);
-                    return page
-                        .rows
-                        .iter()
-                        .map(decode)
-                        .collect::<Result<_, _>>()
-                        .map_err(|e| KvError::Corruption(format!("range addressing: {e}")));
+                    let descriptors = page.rows.iter().map(decode).collect::<Result<_, _>>();
+                    return Ok(Some((descriptors.map_err(|e| KvError::Corruption(format!("range addressing: {e}")))?, span.end)));
                 }
                 Ok(other) => return Err(unexpected(&other)),
                 Err(SendError::Kv(e)) => return Err(e),
@@ -118,7 +126,7 @@ impl Router {
         if let Some(route) = self.route_now(&span.start) {
             return Some(route);
         }
-        let first = self.directory.first_range()?;
+        let first = self.directory.first_range().filter(|first| first.span.contains(&span.start))?;
         let node = *voters(&first).first()?;
         self.cache.write().insert(&first);
         self.route_now(&span.start).or(Some(Route {

@@ -97,7 +97,7 @@ impl Router {
         if self.directory.first_range().is_some_and(|first| first.span.contains(key)) {
             return Trips::default();
         }
-        self.route_now(&[meridian_storage::key::META_PREFIX]).map_or(Trips { nodes: 1, regions: 0 }, |route| self.distance(&route))
+        self.route_now(&super::meta::addressing_from(key).start).map_or(Trips { nodes: 1, regions: 0 }, |route| self.distance(&route))
     }
 
     /// Whether the node that `route` leads to leads the range of `key` as well, as far as this one knows, and can validate what was read there before it does what is asked.
@@ -178,14 +178,13 @@ impl Router {
             return None;
         }
         let descriptor = self.cache.read().get(&route.span.start)?.descriptor.clone();
-        let nodes = self.directory.nodes();
-        let region = |node: NodeId| nodes.iter().find(|n| n.id == node).and_then(|n| n.locality.tier("region"));
-        let ours = region(self.node)?;
-        if region(*leader) == Some(ours) {
+        let own = self.directory.node(self.node)?;
+        let ours = own.locality.tier("region")?;
+        let in_region = |node: NodeId| self.directory.node(node).filter(|info| info.locality.tier("region") == Some(ours));
+        if in_region(*leader).is_some() {
             return None;
         }
-        let live = |node: NodeId| nodes.iter().any(|n| n.id == node && n.live);
-        let near = |n: &NodeId| *n != self.node && region(*n) == Some(ours) && live(*n) && !self.links.is_unreached(*n);
+        let near = |n: &NodeId| *n != self.node && in_region(*n).is_some_and(|info| info.live) && !self.links.is_unreached(*n);
         let response = match descriptor.replicas.iter().map(|r| r.node).find(near) {
             Some(near) => self.read_at(near, route, header, request).await,
             None => None,

@@ -66,10 +66,8 @@ impl Router {
     pub(super) fn likely_leader(&self, descriptor: &RangeDescriptor) -> Option<NodeId> {
         let wishes = self.host.wishes();
         let wanted = wishes.at(&descriptor.span.start).leases.first()?;
-        let nodes = self.directory.nodes();
         let may_lead = |voter: &NodeId| {
-            let place = nodes.iter().find(|node| node.id == *voter && node.live).map(|node| &node.locality);
-            place.is_some_and(|place| wanted.iter().all(|constraint| constraint.admits(place)))
+            self.directory.node(*voter).is_some_and(|node| node.live && wanted.iter().all(|constraint| constraint.admits(&node.locality)))
         };
         voters(descriptor).into_iter().find(may_lead)
     }

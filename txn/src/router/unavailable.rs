@@ -54,8 +54,8 @@ impl Router {
     pub(super) fn quorum_loss(&self, key: &[u8]) -> Option<QuorumLoss> {
         let here = self.host.replica_for_key(key).map(|replica| replica.descriptor());
         let descriptor = here.or_else(|| Some(self.cache.read().get(key)?.descriptor))?;
-        let (voters, nodes) = (voters(&descriptor), self.directory.nodes());
-        let place = |id: NodeId| match nodes.iter().find(|node| node.id == id) {
+        let voters = voters(&descriptor);
+        let place = |id: NodeId| match self.directory.node(id) {
             Some(node) if node.live || self.links.relay_to(id).is_some() => None,
             Some(node) => Some(format!("node {} in {}", id.0, node.locality.tier("region").unwrap_or("no region"))),
             None => Some(format!("node {}", id.0)),

@@ -1,6 +1,6 @@
 //! Balance by bytes, free space and tables, on a model of a whole cluster.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_storage::Span;
 use meridian_storage::engine::DiskSpace;
@@ -10,7 +10,8 @@ use super::{apply, candidate, range_of};
 use crate::allocator::balance::{Footprint, Stores};
 use crate::allocator::demand::Demand;
 use crate::allocator::{Candidate, ClusterView, Policy, decide, system_voters};
-use crate::api::{NodeId, RangeDescriptor};
+use crate::api::{Locality, NodeId, RangeDescriptor, RangeId};
+use crate::copysets::Copysets;
 use crate::registry::{Duty, Health};
 use crate::span_config::SpanConfig;
 use crate::store_usage::StoreUsage;
@@ -32,6 +33,7 @@ struct Model {
     disks: Vec<u64>,
     ranges: Vec<Range>,
     wish: SpanConfig,
+    copysets: Copysets,
 }
 
 impl Model {
@@ -47,6 +49,7 @@ impl Model {
         };
         Model {
             wish: SpanConfig::default(),
+            copysets: Copysets::default(),
             nodes,
             disks: disks_mib.iter().map(|mib| mib * MIB).collect(),
             ranges: ranges.into_iter().map(range).collect(),
@@ -74,7 +77,13 @@ impl Model {
             for at in 0..self.ranges.len() {
                 let (stores, range) = (self.stores(), &mut self.ranges[at]);
                 let footprint = Footprint::new(&range.descriptor.span.start, range.bytes);
-                let cluster = ClusterView { nodes: &self.nodes, stores: &stores, policy: &Policy::default(), us: range.lease };
+                let cluster = ClusterView {
+                    nodes: &self.nodes,
+                    stores: &stores,
+                    copysets: &self.copysets,
+                    policy: &Policy::default(),
+                    us: range.lease,
+                };
                 let action = decide(&range.descriptor, footprint, &self.wish, Some(&range.demand), cluster).action;
                 is_moving |= apply(action, &mut range.descriptor, &mut range.lease, &mut self.nodes);
             }
@@ -106,6 +115,43 @@ impl Model {
 
 fn is_even(values: &[u64], percent: u64) -> bool {
     values.iter().all(|value| value * values.len() as u64 * 100 <= values.iter().sum::<u64>() * percent)
+}
+
+/// Nodes in these zones, with copysets, and ten ranges for each.
+fn with_copysets(zones: &[u32]) -> Model {
+    let mut model = Model::new(&vec![1 << 20; zones.len()], (0..10 * zones.len()).map(|range| ((range % 200) as u8, 0)).collect());
+    for (node, zone) in model.nodes.iter_mut().zip(zones) {
+        node.locality = Locality(vec![("zone".into(), zone.to_string())]);
+    }
+    for (id, range) in model.ranges.iter_mut().enumerate() {
+        range.descriptor.id = RangeId(id as u64);
+    }
+    model.copysets = Copysets::default().reassigned(&model.nodes.iter().map(|node| (node.id, &node.locality)).collect::<Vec<_>>());
+    model
+}
+
+fn copysets_of(model: &Model, range: &Range) -> usize {
+    range.descriptor.replicas.iter().map(|replica| model.copysets.of(replica.node)).collect::<BTreeSet<_>>().len()
+}
+
+#[test]
+fn ranges_spread_over_copysets_and_stay_within_one() {
+    for non_voters in [0, 1] {
+        let mut model = with_copysets(&[1, 2, 3].repeat(9));
+        model.wish = SpanConfig { voters: 3, replicas: 3 + non_voters, ..SpanConfig::default() };
+        model.settle();
+        assert!(model.ranges.iter().all(|range| copysets_of(&model, range) == 1));
+        assert!(is_even(&model.sums(|_| 1), 125), "{:?}", model.sums(|_| 1));
+    }
+}
+
+#[test]
+fn diversity_goes_before_copysets() {
+    let mut model = with_copysets(&[vec![3], [1, 2].repeat(13)].concat());
+    model.settle();
+    let replicas = model.sums(|_| 1);
+    assert_eq!(replicas[0], model.ranges.len() as u64);
+    assert!(is_even(&replicas[1..], 135) && model.ranges.iter().all(|range| copysets_of(&model, range) <= 2), "{replicas:?}");
 }
 
 #[test]

@@ -9,15 +9,21 @@
 //!                         Down ◄──────────────┘          Down: senders are told Unreachable at once
 //! ```
 //! The pause grows from [`PAUSE_MIN`] to [`PAUSE_MAX`] with jitter, and ends early when the peer opens a stream to us.
+//!
+//! An open stream costs keep-alive pings. So a large cluster closes unused ones, except between nodes that share a range: an election must not wait for a dial.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering::SeqCst};
+use std::sync::atomic::{
+    AtomicBool, AtomicU8,
+    Ordering::{Relaxed, SeqCst},
+};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use meridian_clock::Rng;
+use meridian_clock::thresholds::FULL_MESH_NODES;
 use meridian_storage::Version;
 use parking_lot::Mutex;
 use rand::Rng as _;
@@ -53,6 +59,10 @@ pub(super) const NOT_MEANT: &str = "here is ";
 /// Frames between our writer and HTTP/2: one being sent and one ready; everything else waits in the queue, where it is gathered.
 const FRAMES_AHEAD: usize = 1;
 
+/// A stream that was not used for so long is closed. One for requests stays longer, because a statement would wait for its dial.
+const UNUSED_MAX: Duration = Duration::from_secs(10);
+const UNUSED_KV_MAX: Duration = Duration::from_secs(300);
+
 const DIALLING: u8 = 0;
 const UP: u8 = 1;
 const DOWN: u8 = 2;
@@ -74,6 +84,8 @@ pub(super) struct Link {
     queue: QueueSender,
     pending: Arc<Pending>,
     state: AtomicU8,
+    /// Set by [`Link::used`], and cleared at each look for unused links.
+    is_used: AtomicBool,
     /// Injected one-way delay, known once the peer has told its region.
     delay: Mutex<Duration>,
     /// Ends a pause early.
@@ -97,13 +109,39 @@ impl Link {
             queue,
             pending: Arc::default(),
             state: AtomicU8::new(DIALLING),
+            is_used: AtomicBool::new(true),
             delay: Mutex::default(),
             wake: Notify::new(),
             stop: core.shutdown.child_token(),
         });
         let task = LinkTask { core: core.clone(), link: link.clone(), address, queue: receiver };
-        core.inbox.tasks().spawn(task.run());
+        let closer = link.clone().close_when_unused(core.clone());
+        core.inbox.tasks().spawn(async move { _ = futures::future::join(task.run(), closer).await });
         link
+    }
+
+    /// The link for a sender. Call it under the lock of `Core::links`, so that the link is not closed before the sender has used it.
+    pub fn used(self: &Arc<Self>) -> Arc<Self> {
+        if !self.is_used.load(Relaxed) {
+            self.is_used.store(true, Relaxed);
+        }
+        self.clone()
+    }
+
+    /// Ends when the link has stopped.
+    async fn close_when_unused(self: Arc<Self>, core: Arc<Core>) {
+        let pause = if self.class == TrafficClass::Kv { UNUSED_KV_MAX } else { UNUSED_MAX };
+        while tokio::time::timeout(pause, self.stop.cancelled()).await.is_err() {
+            if core.peers.read().len() < FULL_MESH_NODES.get() || !core.inbox.version.allows(Version::LARGE_CLUSTERS) {
+                continue;
+            }
+            let mut links = core.links.write();
+            let shares_range = self.purpose != Purpose::Liveness && links.contains_key(&(self.peer, Purpose::Liveness));
+            if !self.is_used.swap(false, Relaxed) && !shares_range && self.pending.is_empty() {
+                links.retain(|_, link| !Arc::ptr_eq(link, &self));
+                self.stop.cancel();
+            }
+        }
     }
 
     pub fn is_up(&self) -> bool {

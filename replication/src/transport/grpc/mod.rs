@@ -159,6 +159,8 @@ struct Core {
     main_runtime: Handle,
     liveness_runtime: Handle,
     links: RwLock<BTreeMap<(NodeId, Purpose), Arc<Link>>>,
+    /// The addresses of the other nodes.
+    peers: RwLock<BTreeMap<NodeId, Arc<str>>>,
     blocked: RwLock<Blocked>,
 }
 
@@ -229,7 +231,6 @@ impl Core {
 pub struct GrpcTransport {
     core: Arc<Core>,
     address: SocketAddr,
-    peers: RwLock<BTreeMap<NodeId, Arc<str>>>,
     own_calls: Arc<Pending>,
     own_messages: mpsc::Sender<(Service, Bytes)>,
     server: Mutex<Option<tokio::task::JoinHandle<()>>>,
@@ -263,6 +264,7 @@ impl GrpcTransport {
             main_runtime: Handle::current(),
             liveness_runtime,
             links: RwLock::default(),
+            peers: RwLock::default(),
             blocked: RwLock::default(),
         });
         let runtimes = (&tasks, core.liveness_runtime.clone());
@@ -280,8 +282,7 @@ impl GrpcTransport {
                 own_core.inbox.message(own_core.local(), service, body);
             }
         });
-        let (peers, own_calls) = (RwLock::default(), Arc::default());
-        Ok(Arc::new(GrpcTransport { core, address, peers, own_calls, own_messages, server: Mutex::new(Some(server)) }))
+        Ok(Arc::new(GrpcTransport { core, address, own_calls: Arc::default(), own_messages, server: Mutex::new(Some(server)) }))
     }
 
     /// Reads certificates and key again. Connections that stand keep theirs; if the files do not fit together, the old ones stay in use.
@@ -354,11 +355,11 @@ impl GrpcTransport {
             return Err(TransportError::Unreachable(to));
         }
         if let Some(link) = self.core.links.read().get(&(to, purpose)) {
-            return Ok(link.clone());
+            return Ok(link.used());
         }
-        let address = self.peers.read().get(&to).cloned().ok_or(TransportError::Unreachable(to))?;
+        let address = self.core.peers.read().get(&to).cloned().ok_or(TransportError::Unreachable(to))?;
         let mut links = self.core.links.write();
-        Ok(links.entry((to, purpose)).or_insert_with(|| Link::open(&self.core, to, purpose, address)).clone())
+        Ok(links.entry((to, purpose)).or_insert_with(|| Link::open(&self.core, to, purpose, address)).used())
     }
 
     async fn call_itself(&self, service: Service, body: Bytes, deadline: Duration) -> Result<Bytes, TransportError> {
@@ -436,7 +437,7 @@ impl Transport for GrpcTransport {
 
     fn connect(&self, node: NodeId, address: &str) {
         let address: Arc<str> = address.into();
-        if self.peers.write().insert(node, address.clone()).is_none_or(|old| old == address) {
+        if self.core.peers.write().insert(node, address.clone()).is_none_or(|old| old == address) {
             return;
         }
         self.end_streams(node);

@@ -20,5 +20,5 @@ mod node;
 mod tests;
 
 pub use clock::{SimulatedClock, SimulatedTime};
-pub use network::{SimulatedNetwork, SimulatedOptions};
+pub use network::{SimulatedNetwork, SimulatedOptions, Traffic};
 pub use node::SimulatedTransport;

@@ -54,6 +54,16 @@ impl Default for SimulatedOptions {
     }
 }
 
+/// What one process has sent and received for one service.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Traffic {
+    /// Messages, requests and answers that it has sent to other nodes.
+    pub sent: u64,
+    /// The bytes of those, and of the ones that it has received.
+    pub bytes: u64,
+}
+
 /// A network; clones are the same one.
 #[derive(Clone)]
 pub struct SimulatedNetwork {
@@ -94,6 +104,7 @@ pub(super) struct Site {
     up: bool,
     paused: bool,
     isolated_since: Option<Instant>,
+    traffic: BTreeMap<Service, Traffic>,
     pub inbox: Arc<Inbox>,
     pub pending: Arc<Pending>,
     pub peers: Arc<RwLock<BTreeMap<NodeId, Arc<str>>>>,
@@ -231,6 +242,7 @@ impl SimulatedNetwork {
             up: true,
             paused: false,
             isolated_since,
+            traffic: BTreeMap::new(),
             inbox: Arc::new(Inbox::new(clock, tasks, version)),
             pending: Arc::default(),
             peers: Arc::default(),
@@ -380,6 +392,12 @@ impl SimulatedNetwork {
     /// A hash of the trace, kept in any case.
     pub fn trace_hash(&self) -> u64 {
         self.shared.state.lock().trace_hash
+    }
+
+    /// The traffic of each running node since the last call.
+    pub fn take_traffic(&self) -> BTreeMap<NodeId, BTreeMap<Service, Traffic>> {
+        let mut state = self.shared.state.lock();
+        state.sites.values_mut().filter(|site| site.up).map(|site| (site.node, std::mem::take(&mut site.traffic))).collect()
     }
 
     fn with_site(&self, node: NodeId, change: impl FnOnce(&mut Site)) {
@@ -535,10 +553,23 @@ impl State {
         [isolated, link.cut_since, flapped].into_iter().flatten().min()
     }
 
+    fn count(&mut self, packet: &Packet) {
+        let body = if let Kind::Answer(_, Ok(answer)) = &packet.kind { answer } else { &packet.body };
+        for (address, sent) in [(&packet.from, 1), (&packet.to, 0)] {
+            if let Some(site) = self.sites.get_mut(address) {
+                let traffic = site.traffic.entry(packet.service).or_default();
+                *traffic = Traffic { sent: traffic.sent + sent, bytes: traffic.bytes + body.len() as u64 };
+            }
+        }
+    }
+
     /// Puts a packet on its way, or loses it.
     fn enqueue(&mut self, options: &SimulatedOptions, mut packet: Packet) {
         let key = (packet.from.clone(), packet.to.clone());
         let own = packet.from == packet.to;
+        if !own {
+            self.count(&packet);
+        }
         let lost = !own && (self.cut_since(&packet.from, &packet.to).is_some() || (self.loss > 0.0 && self.rng.random_bool(self.loss)));
         if packet.to_epoch == 0 {
             packet.to_epoch = self.sites.get(&packet.to).map_or(0, |site| site.epoch);

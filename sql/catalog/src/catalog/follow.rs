@@ -161,7 +161,7 @@ impl CatalogStore {
                 tracing::debug!(%error, "a new version of the catalog is left to the next statement");
             }
             if self.latest().databases.values().any(|database| database.regions.is_some())
-                && self.kv.nodes().len() > 1
+                && self.kv.node_count() > 1
                 && let Err(error) = self.reserve_oids_ahead().await
             {
                 tracing::debug!(%error, "the next schema change reserves its OIDs itself");

@@ -141,7 +141,7 @@ impl DdlRun<'_> {
             Some((place, format!("ALTER TABLE {} SET ({COLUMN_OPTION} = {})", quote(&relation.name), quote_literal(&column.name))))
         };
         let has_own_key = child.table().is_some_and(|table| table.primary.declared().len() > 1);
-        if child.id == parent.id || !has_own_key || self.store.kv().nodes().len() < 2 {
+        if child.id == parent.id || !has_own_key || self.store.kv().node_count() < 2 {
             return;
         }
         let (Some((place, of_child)), of_parent) = (first(child, &key.columns), first(parent, &key.referenced_columns)) else { return };

@@ -85,9 +85,7 @@ impl Links {
         if let Some(far) = self.peers.lock().get(&node).and_then(|p| p.far) {
             return far;
         }
-        let nodes = self.directory.nodes();
-        let found = |id: NodeId| nodes.iter().find(|n| n.id == id);
-        let Some((here, there)) = found(self.node).zip(found(node)) else { return false };
+        let Some((here, there)) = self.directory.node(self.node).zip(self.directory.node(node)) else { return false };
         let far = here.locality.tier("region") != there.locality.tier("region");
         self.peers.lock().entry(node).or_default().far = Some(far);
         far
@@ -214,7 +212,7 @@ impl Links {
             loop {
                 let there = me.is_there(node).await;
                 // A call may have failed again since. A node that has left the cluster is not asked.
-                if (there && !me.is_unreached(node)) || !me.directory.nodes().iter().any(|n| n.id == node) {
+                if (there && !me.is_unreached(node)) || me.directory.node(node).is_none() {
                     break;
                 }
                 sleep(ASK_AGAIN).await;

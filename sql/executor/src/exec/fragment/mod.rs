@@ -89,7 +89,7 @@ fn setting<'c>(cx: &'c ExecContext<'_>) -> &'c str {
 }
 
 fn has_workers(cx: &ExecContext<'_>) -> bool {
-    cx.kv.version().allows(Version::LARGE_CLUSTERS) && (placement::cores(cx) > 1 || cx.kv.nodes().len() > REMOTE_FRAGMENTS.get())
+    cx.kv.version().allows(Version::LARGE_CLUSTERS) && (placement::cores(cx) > 1 || cx.kv.node_count() > REMOTE_FRAGMENTS.get())
 }
 
 /// `None`: the plan runs here. Otherwise, whether it is distributed whatever its estimates say.

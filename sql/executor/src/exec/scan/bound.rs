@@ -60,7 +60,7 @@ pub fn forget_keys(left: &Plan, key: &Expr, cx: &mut ExecContext<'_>) {
 pub fn tell_keys(left: &Plan, key: &Expr, joined: f64, keys: Vec<Datum>, cx: &mut ExecContext<'_>) {
     let Expr::Column { ordinal, ty } = *key else { return };
     let Some((scan, column)) = origin(left, ordinal) else { return };
-    let is_far = cx.kv.nodes().len() >= JOIN_FILTER_NODES.lowered_if(cfg!(test)).get();
+    let is_far = cx.kv.node_count() >= JOIN_FILTER_NODES.lowered_if(cfg!(test)).get();
     if is_far && scan.rows >= JOIN_FILTER_ROWS.get() && joined * FEWER <= scan.rows && ty.array_type().is_some() {
         cx.state.bounds.insert(node_id(scan), Bound { value: Expr::Column { ordinal: column, ty }, wanted: Wanted::Among(keys) });
     }

@@ -113,7 +113,7 @@ impl Session {
             && is_client
             && !(has_changes || has_cursors || self.has_temporary() || env.functions.advisory.any())
             && self.db.kv.version().allows(FORWARDED_CALLS)
-            && self.db.kv.nodes().len() > 1
+            && self.db.kv.node_count() > 1
             && env.settings.get(SETTING).is_ok_and(|value| value == "on")
     }
 

@@ -51,7 +51,7 @@ pub(super) async fn run(database: &Arc<Database>, run: &Run) -> Result<()> {
         other => other?,
     };
     let outcome = expire_rows(database, run).await;
-    if database.kv.nodes().len() > 1 {
+    if database.kv.node_count() > 1 {
         run.cancel_token().run(tokio::time::sleep_until(started + CLAIM_AT_LEAST)).await?;
     }
     outcome

@@ -1,0 +1,93 @@
+//! Moves ranges between copysets, for balance.
+//!
+//! The *home* of a range is the copyset of its newest voter. The other replicas follow there, as far as wishes and diversity allow. So one swap decides
+//! the move of a whole range, and a new leaseholder continues it without further state.
+
+use super::balance::Imbalance;
+use super::{Action, Decision, View, Why, fullness, without};
+use crate::api::{NodeId, RangeDescriptor, ReplicaRole};
+use crate::copysets::Copysets;
+use crate::node_status::Health;
+
+/// The copysets that one range considers. Each range has its own, so that not all of them go to the emptiest.
+const CANDIDATES: u64 = 3;
+
+pub(super) fn home_of(range: &RangeDescriptor, copysets: &Copysets) -> Option<usize> {
+    let voters = range.replicas.iter().filter(|replica| replica.role == ReplicaRole::Voter);
+    voters.filter_map(|replica| Some((replica.id, copysets.of(replica.node)?))).max().map(|(_, set)| set)
+}
+
+/// The first swap of a move, and the imbalance that all of its swaps address.
+struct Move {
+    remove: NodeId,
+    add: NodeId,
+    imbalance: Imbalance,
+}
+
+impl View<'_> {
+    /// Whether a node lies outside the home of the range.
+    pub(super) fn is_away(&self, node: NodeId) -> bool {
+        self.home.is_some() && self.copysets.of(node) != self.home
+    }
+
+    /// Whether this swap brings a replica home.
+    pub(super) fn gathers(&self, remove: NodeId, add: NodeId) -> bool {
+        self.is_away(remove) && !self.is_away(add) && self.stores.has_spare_room(add, self.footprint)
+    }
+
+    /// The first swap towards another copyset, if the whole move is worth it.
+    pub(super) fn change_copyset(&self, range: &RangeDescriptor) -> Option<Decision> {
+        let sets = self.copysets.sets();
+        if self.home.is_none() || self.demand.is_none() || !self.all_live() {
+            return None;
+        }
+        let count = sets.len() as u64;
+        let first = crate::hash::pair(range.id.0, 0) % count;
+        let stride = (count / CANDIDATES).max(1);
+        let candidates = (0..CANDIDATES.min(count)).map(|k| ((first + k * stride) % count) as usize).filter(|set| Some(*set) != self.home);
+        let moves = candidates.filter_map(|set| self.plan_move(&sets[set]));
+        let Move { remove, add, imbalance } = moves.max_by(|a, b| a.imbalance.difference.total_cmp(&b.imbalance.difference))?;
+        let gap = imbalance.difference / imbalance.step * self.share_of_room(remove, add);
+        Some(Decision { action: Action::Replace { add, remove, why: Why::Balance }, gap: gap.ceil().max(1.0) as u64 })
+    }
+
+    fn plan_move(&self, set: &[NodeId]) -> Option<Move> {
+        // The load would fetch the range back.
+        if set.iter().all(|node| self.afar(self.us).nearly_below(self.afar(*node))) {
+            return None;
+        }
+        let (mut voters, mut planned) = (self.voters.clone(), None::<Move>);
+        let mut leaving: Vec<NodeId> = voters.iter().copied().filter(|node| !set.contains(node)).collect();
+        leaving.sort_by_key(|node| (*node == self.us, *node));
+        for remove in leaving {
+            let Some(add) = self.replacement_in(set, remove, &voters) else { continue };
+            voters = [without(&voters, remove), vec![add]].concat();
+            let imbalance = self.imbalance(remove, add);
+            match &mut planned {
+                Some(planned) => planned.imbalance += imbalance,
+                None => planned = Some(Move { remove, add, imbalance }),
+            }
+        }
+        planned.filter(|planned| planned.remove != self.us && planned.imbalance.difference >= planned.imbalance.threshold)
+    }
+
+    /// The emptiest node of `set` that is as good a place for a voter as `remove` is.
+    fn replacement_in(&self, set: &[NodeId], remove: NodeId, voters: &[NodeId]) -> Option<NodeId> {
+        let (others, now) = (without(voters, remove), self.misfit(voters, &self.silent));
+        let is_free = |node: &NodeId| {
+            let has_room = self.status(*node).is_some_and(|c| self.takes_replicas(c)) && self.stores.has_spare_room(*node, self.footprint);
+            has_room && !voters.contains(node) && !self.silent.contains(node)
+        };
+        let is_as_good =
+            |node: &NodeId| self.misfit_with(&others, *node) <= now && self.worth(*node, &others) >= self.worth(remove, &others);
+        set.iter().copied().filter(is_free).filter(is_as_good).min_by_key(|node| self.crowding(*node))
+    }
+
+    /// Where many full nodes see a few empty ones, each may fill only its share of them.
+    fn share_of_room(&self, full: NodeId, empty: NodeId) -> f64 {
+        let middle = self.fullness(full).midpoint(self.fullness(empty));
+        let live = || self.nodes.iter().filter(|node| node.health == Health::Live);
+        let emptier = live().filter(|node| fullness(node) <= middle).count();
+        (emptier as f64 / (live().count() - emptier).max(1) as f64).min(1.0)
+    }
+}
