@@ -1,8 +1,9 @@
-//! Gateway leases and table locks (G1 to G5 in `txn/src/coordinator/object_locks`).
+//! Gateway leases and table locks (G1 to G7 in `txn/src/coordinator/object_locks`).
 //!
 //! One schema change locks a table, announces its commit and commits. A second gateway renews its lease, answers the catalog's version from its cache, and
 //! runs writers of that table. Every message and every step of that gateway may be delayed without a bound, which covers pauses and partitions. The gateway of
 //! the schema change may evict it at any moment, also by mistake, and it may then join again in a new epoch.
+//! A relay may have made the read of a renewal, at any time since the gateway has registered.
 //!
 //! Clocks are exact here: the code compares `earliest` and `latest` on the safe side. Queueing and deadlock detection affect only liveness and are left out.
 
@@ -33,11 +34,17 @@ pub enum Rule {
     Announcement,
     /// G5: only a read after the end of an announcement fills the cache.
     ReadAfterAnnouncement,
+    /// G6: a strong lock sees the writers on the fast path.
+    FastPathLocks,
+    /// G7: a lease counts from the timestamp of the read, not from its arrival.
+    RelayedTimestamp,
+    /// G7: a read from before the gateway has joined does not fill the cache.
+    ReadAfterJoin,
 }
 
 impl Rule {
     /// All of them.
-    pub const ALL: [Rule; 7] = [
+    pub const ALL: [Rule; 10] = [
         Rule::EvictionWait,
         Rule::JoinFetchesLocks,
         Rule::NewMembersGrant,
@@ -45,6 +52,9 @@ impl Rule {
         Rule::SameEpoch,
         Rule::Announcement,
         Rule::ReadAfterAnnouncement,
+        Rule::FastPathLocks,
+        Rule::RelayedTimestamp,
+        Rule::ReadAfterJoin,
     ];
 }
 
@@ -173,13 +183,17 @@ impl Leases {
             Action::Join => {
                 let Stage::Joining(locked) = s.stage else { return None };
                 (s.stage, s.locked, s.cache) = (Stage::Joined, s.locked || locked, None);
+                s.renewal.iter_mut().for_each(|renewal| renewal.outdated |= self.has(Rule::ReadAfterJoin));
             }
-            Action::ReadLease if s.stage == Stage::Joined && s.renewal.is_none() => {
+            Action::ReadLease if s.stage != Stage::Unregistered && s.renewal.is_none() => {
                 s.renewal = Some(Renewal { at: s.now, live: s.rows[epoch] == Row::Live, new_schema, outdated: false });
             }
-            Action::Renew => match s.renewal.take()? {
+            Action::Renew if s.stage == Stage::Joined => match s.renewal.take()? {
                 Renewal { live: false, .. } => s.stage = Stage::Unregistered,
-                renewal => (s.until, s.cache) = (Some(renewal.at + LEASE), Some(renewal.new_schema).filter(|_| !renewal.outdated)),
+                renewal => {
+                    let from = if self.has(Rule::RelayedTimestamp) { renewal.at } else { s.now };
+                    (s.until, s.cache) = (Some(from + LEASE), Some(renewal.new_schema).filter(|_| !renewal.outdated));
+                }
             },
             Action::AnswerFromCache if covered && !s.announced => s.broken |= s.cache? != new_schema,
             // It plans after it has its lock, with a catalog that is right if the cache is.
@@ -210,7 +224,7 @@ impl Leases {
             Action::BeginChange if s.change == Change::Idle => s.change = Change::Locking,
             Action::Grant(epoch) if s.peers[epoch] == Peer::Pending && epoch + 1 == s.epochs => {
                 match s.change {
-                    Change::Locking if s.writer.is_none() => s.locked = true,
+                    Change::Locking if s.writer.is_none() || !self.has(Rule::FastPathLocks) => s.locked = true,
                     Change::Announcing => (s.locked, s.announced) = (true, self.has(Rule::Announcement)),
                     _ => return None,
                 }

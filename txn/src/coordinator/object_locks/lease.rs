@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::{join_all, try_join_all};
 use meridian_clock::Timestamp;
+use meridian_clock::controls::Mechanism;
 use meridian_storage::mvcc::{AttemptId, Direction};
 use meridian_storage::{Key, Span, Version};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
@@ -15,6 +16,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use super::State;
 use super::members::{EVICTED, LEASE, LIVE, Member, Stage, Standing, switch_key};
 use super::messages::{Answer, Question, ask, install};
+use super::relay::{self, Read, Rows, Upstream};
 use crate::api::{Columns, Expect, Get, Got, Isolation, KvError, KvTxn, LockStrength, LockWait, Locking, Scan, TxnOptions};
 use crate::attempt;
 use crate::coordinator::{Gateway, Txn};
@@ -75,43 +77,88 @@ fn background(gateway: &Arc<Gateway>, options: TxnOptions) -> Txn {
 
 async fn keep_lease(gateway: Arc<Gateway>, watched: Key) {
     let locks = &gateway.object_locks;
-    // No earlier epoch of this node renews after this timestamp.
-    let mut last_renewal = gateway.clock.now().latest;
+    let mut renewer =
+        Renewer { gateway: &gateway, watched: &watched, last_renewal: gateway.clock.now().latest, upstream: Upstream::default() };
+    let mut is_urgent = false;
     loop {
         let next = Instant::now() + RENEW_EVERY;
         if is_active(&gateway) {
-            let outcome = renew(&gateway, &watched, &mut last_renewal).await;
+            let outcome = renewer.renew(std::mem::take(&mut is_urgent)).await;
             if let Err(error) = &outcome {
                 tracing::debug!(%error, "the gateway's lease was not renewed");
                 sleep(ASK_AGAIN).await;
             }
+            let was_relayed = outcome == Ok(true);
             *locks.renewal_error.lock() = outcome.err();
             locks.renewed.notify_waiters();
+            if was_relayed {
+                // The relay sets the pace.
+                continue;
+            }
         }
         tokio::select! {
             biased;
-            () = locks.renew_now.notified() => {}
+            () = locks.renew_now.notified() => is_urgent = true,
             () = sleep_until(next) => {}
         }
     }
 }
 
-async fn renew(gateway: &Arc<Gateway>, watched: &Key, last_renewal: &mut Timestamp) -> Result<(), KvError> {
-    let stage = || gateway.object_locks.state.read().members.stage;
-    if stage() == Stage::Unregistered {
-        register(gateway, watched).await?;
-    }
-    if stage() == Stage::Registered {
-        let before = std::mem::replace(last_renewal, read_members(gateway, watched).await?);
-        join(gateway, before).await?;
-    }
-    if stage() == Stage::Joined {
-        *last_renewal = read_members(gateway, watched).await?;
+struct Renewer<'a> {
+    gateway: &'a Arc<Gateway>,
+    watched: &'a Key,
+    /// No earlier epoch of this node renews after this timestamp.
+    last_renewal: Timestamp,
+    upstream: Upstream,
+}
+
+impl Renewer<'_> {
+    /// Returns whether a relay has made the read.
+    async fn renew(&mut self, is_urgent: bool) -> Result<bool, KvError> {
+        let (gateway, watched) = (self.gateway, self.watched);
+        let stage = || gateway.object_locks.state.read().members.stage;
+        if stage() == Stage::Unregistered {
+            register(gateway, watched).await?;
+        }
+        if stage() == Stage::Registered {
+            let before = self.last_renewal;
+            self.take(read_members(gateway, watched).await?, false);
+            join(gateway, before).await?;
+        }
+        if stage() != Stage::Joined {
+            return Ok(false);
+        }
+        let relayed = self.upstream.next_read(gateway, watched, is_urgent).await;
+        let is_relayed = relayed.is_some();
+        let read = match relayed {
+            Some(read) => read,
+            None => read_members(gateway, watched).await?,
+        };
+        self.take(read, is_relayed);
         if stage() != Stage::Joined {
             tracing::warn!("this gateway was evicted because it did not answer: its open transactions with table locks cannot commit");
         }
+        Ok(is_relayed)
     }
-    Ok(())
+
+    fn take(&mut self, read: Read, is_relayed: bool) {
+        let (gateway, locks) = (self.gateway, &self.gateway.object_locks);
+        let lease_from = match is_relayed {
+            false => read.at,
+            true if Mechanism::RelayedTimestamp.is_off() => gateway.clock.now().latest,
+            // The next process of this node knows only its own clock, and must outwait this lease.
+            true => read.at.min(gateway.clock.now().latest),
+        };
+        self.last_renewal = self.last_renewal.max(lease_from);
+        let mut state = locks.state.write();
+        for member in state.members.read(&read.rows.by_member, read.at, lease_from) {
+            drop_locks_of(gateway, &mut state, member);
+        }
+        if read.value.clone().is_some_and(|value| state.members.cache(value, read.at)) {
+            locks.changes.send_modify(|changes| *changes += 1);
+        }
+        *locks.last_read.lock() = Some(read);
+    }
 }
 
 /// Writes the row of a new epoch. An epoch is written once: a second write could undo its eviction.
@@ -134,8 +181,8 @@ async fn register(gateway: &Arc<Gateway>, watched: &Key) -> Result<(), KvError> 
     Ok(())
 }
 
-/// Reads the watched key and the rows of all members; answers the timestamp of the read.
-async fn read_members(gateway: &Arc<Gateway>, watched: &Key) -> Result<Timestamp, KvError> {
+/// Reads the watched key and the rows of all members.
+async fn read_members(gateway: &Arc<Gateway>, watched: &Key) -> Result<Read, KvError> {
     let mut txn = background(gateway, TxnOptions { read_only: true, ..TxnOptions::default() });
     txn.only_reads();
     let mut span = Span::prefix(watched.clone());
@@ -158,15 +205,7 @@ async fn read_members(gateway: &Arc<Gateway>, watched: &Key) -> Result<Timestamp
     }
     // T3: statements that use the cached value do not wait for its timestamp.
     let at = txn.commit().await?;
-    let locks = &gateway.object_locks;
-    let mut state = locks.state.write();
-    for member in state.members.read(&rows, at) {
-        drop_locks_of(gateway, &mut state, member);
-    }
-    if value.is_some_and(|value| state.members.cache(value, at)) {
-        locks.changes.send_modify(|changes| *changes += 1);
-    }
-    Ok(at)
+    Ok(Read { at, value, rows: Rows::new(rows) })
 }
 
 /// G2: fetches the strong locks of every other member, or waits until it is fenced.
@@ -291,7 +330,7 @@ async fn repair_locks(gateway: Arc<Gateway>) {
                 unchanged.entry(Member { node: attempt::coordinator(id), epoch: holder.epoch }).or_default().push(id);
             }
             before = remote().map(|(id, holder)| (id, holder.sequence)).collect();
-            state.members.all()
+            state.members.departed()
         };
         let repairs = join_all(unchanged.into_iter().map(|(member, holders)| repair(&gateway, member, holders))).await;
         let removals = join_all(members.into_iter().map(|(member, standing)| remove_if_fenced(&gateway, member, standing))).await;
@@ -318,7 +357,8 @@ async fn repair(gateway: &Arc<Gateway>, member: Member, holders: Vec<AttemptId>)
 async fn remove_if_fenced(gateway: &Arc<Gateway>, member: Member, standing: Standing) -> Result<(), KvError> {
     match (standing, gateway.object_locks.watched.get()) {
         (Standing::Evicted(fenced_at), _) if gateway.clock.now().earliest > fenced_at => fence(gateway, member),
-        (Standing::Fenced, Some(watched)) => {
+        // Many gateways would all write the same rows.
+        (Standing::Fenced, Some(watched)) if !relay::is_in_use(gateway) || relay::is_leaseholder(gateway) => {
             let mut txn = background(gateway, TxnOptions::default());
             txn.delete(member.key(watched))?;
             txn.commit().await?;

@@ -140,8 +140,13 @@ impl Members {
         self.others.iter().filter(|(_, standing)| **standing != Standing::Fenced).map(|(member, _)| *member)
     }
 
-    pub fn all(&self) -> Vec<(Member, Standing)> {
-        self.others.iter().map(|(member, standing)| (*member, *standing)).collect()
+    /// The members that are evicted or fenced, and still have a row.
+    pub fn departed(&self) -> Vec<(Member, Standing)> {
+        self.others
+            .iter()
+            .filter(|(_, standing)| !matches!(standing, Standing::Live(_)))
+            .map(|(member, standing)| (*member, *standing))
+            .collect()
     }
 
     /// Notes that every lease of `member` ends before `fenced_at`.
@@ -159,11 +164,12 @@ impl Members {
         self.others.get_mut(&member).is_some_and(|standing| std::mem::replace(standing, Standing::Fenced) != Standing::Fenced)
     }
 
-    /// Takes in the rows of all members as of `at`; `true` stands for a live one. Answers the members that are newly known to be fenced.
-    pub fn read(&mut self, rows: &BTreeMap<Member, bool>, at: Timestamp) -> Vec<Member> {
+    /// Takes in the rows of all members as of `at`; `true` stands for a live one. The lease counts from `lease_from`, which is not later.
+    /// Answers the members that are newly known to be fenced.
+    pub fn read(&mut self, rows: &BTreeMap<Member, bool>, at: Timestamp, lease_from: Timestamp) -> Vec<Member> {
         let own = self.own();
         if own.is_some_and(|own| rows.get(&own) == Some(&true)) {
-            self.until = self.until.max(at.plus(LEASE));
+            self.until = self.until.max(lease_from.plus(LEASE));
         } else {
             self.stage = Stage::Unregistered;
         }
@@ -172,8 +178,13 @@ impl Members {
         }
         let mut fenced = Vec::new();
         self.others.retain(|member, standing| {
-            // A member that was first heard of after the read may have a newer row.
-            let deleted = !rows.contains_key(member) && !matches!(standing, Standing::Live(since) if *since > at);
+            // A member that was heard of or evicted after the read may have a newer row.
+            let may_be_newer = match *standing {
+                Standing::Live(since) => since > at,
+                Standing::Evicted(fenced_at) => fenced_at > at.plus(LEASE),
+                Standing::Fenced => false,
+            };
+            let deleted = !rows.contains_key(member) && !may_be_newer;
             if deleted && *standing != Standing::Fenced {
                 fenced.push(*member);
             }
@@ -222,9 +233,9 @@ mod tests {
         let mut members = Members::default();
         members.begin_epoch(member(1), &WATCHED);
         members.stage = Stage::Joined;
-        members.read(&[(member(1), true)].into(), ms(1000));
+        members.read(&[(member(1), true)].into(), ms(1000), ms(1000));
         assert!(members.covers(ms(1000).plus(LEASE)) && !members.covers(ms(1001).plus(LEASE)));
-        members.read(&[(member(1), false)].into(), ms(1100));
+        members.read(&[(member(1), false)].into(), ms(1100), ms(1100));
         assert!(!members.covers(ms(1100)) && members.serving().is_none());
     }
 
@@ -232,7 +243,15 @@ mod tests {
     fn an_older_read_does_not_fence_a_member_that_has_just_joined() {
         let mut members = Members::default();
         members.heard(member(2), ms(1000));
-        assert_eq!(members.read(&BTreeMap::new(), ms(900)), []);
-        assert_eq!(members.read(&BTreeMap::new(), ms(1100)), [member(2)]);
+        assert_eq!(members.read(&BTreeMap::new(), ms(900), ms(900)), []);
+        assert_eq!(members.read(&BTreeMap::new(), ms(1100), ms(1100)), [member(2)]);
+    }
+
+    #[test]
+    fn an_older_read_does_not_fence_a_member_that_has_joined_and_was_evicted_since() {
+        let mut members = Members::default();
+        members.evicted(member(2), ms(1000).plus(LEASE));
+        assert_eq!(members.read(&BTreeMap::new(), ms(900), ms(900)), []);
+        assert_eq!(members.standing(member(2)), Standing::Evicted(ms(1000).plus(LEASE)));
     }
 }

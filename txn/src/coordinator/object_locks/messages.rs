@@ -9,10 +9,10 @@ use meridian_storage::mvcc::AttemptId;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout_at};
 
-use super::State;
 use super::lease::is_active;
 use super::members::Member;
 use super::table::{Holder, Progress, Request, Update};
+use super::{State, relay};
 use crate::api::{LOCKS_SHOWN_MAX, ObjectLock, ObjectLockInfo};
 use crate::attempt;
 use crate::coordinator::{Gateway, notifications, transaction_ids};
@@ -56,6 +56,8 @@ enum Message {
     Question { from: Member, to: Member, question: Question },
     /// Answered with the [`ObjectLockInfo`] of the receiver's own transactions.
     List,
+    /// Answered with an optional [`relay::Reply`]. Only from cluster version 10 on.
+    Poll(relay::Poll),
 }
 
 fn envelope(message: &Message) -> Option<Envelope> {
@@ -66,6 +68,11 @@ fn envelope(message: &Message) -> Option<Envelope> {
 pub(super) async fn ask(gateway: &Gateway, to: Member, question: &Question) -> Option<Answer> {
     let from = gateway.object_locks.state.read().members.registered()?;
     gateway.router.question(to.node, &envelope(&Message::Question { from, to, question: question.clone() })?).await
+}
+
+/// Asks the gateway of `node` for its next read (G7).
+pub(super) async fn poll_for_read(gateway: &Gateway, node: NodeId, poll: relay::Poll) -> Option<relay::Reply> {
+    gateway.router.question::<Option<relay::Reply>>(node, &envelope(&Message::Poll(poll))?).await?
 }
 
 /// Sends the next state of a holder to every member, without waiting.
@@ -174,8 +181,10 @@ fn receive(gateway: &Gateway, from: Member, to: Member, question: Question) -> O
 #[async_trait]
 impl ObjectLockService for Gateway {
     async fn serve(&self, body: &[u8]) -> postcard::Result<Vec<u8>> {
-        let Message::Question { from, to, question } = postcard::from_bytes(body)? else {
-            return postcard::to_stdvec(&list_own(self));
+        let (from, to, question) = match postcard::from_bytes(body)? {
+            Message::Question { from, to, question } => (from, to, question),
+            Message::List => return postcard::to_stdvec(&list_own(self)),
+            Message::Poll(poll) => return postcard::to_stdvec(&relay::serve(self, poll).await),
         };
         let polled = match &question {
             Question::Update { update, wait } => Some((update.holder, *wait)),
@@ -192,7 +201,7 @@ impl ObjectLockService for Gateway {
     fn hear(&self, body: &[u8]) {
         match postcard::from_bytes(body) {
             Ok(Message::Question { from, to, question }) => drop(receive(self, from, to, question)),
-            Ok(Message::List) | Err(_) => tracing::warn!("a malformed message about table locks"),
+            Ok(Message::List | Message::Poll(_)) | Err(_) => tracing::warn!("a malformed message about table locks"),
         }
     }
 }

@@ -25,6 +25,7 @@
 //! | `fast_path` | weak locks that stay out of the table until a strong one comes (G6) |
 //! | `members` | this gateway's lease and the other members: a state machine without I/O |
 //! | `lease` | joining, renewal, eviction |
+//! | `relay` | renewal through other gateways, in a large cluster (G7) |
 //! | `messages` | what gateways ask each other |
 //! | `handle` | one transaction's locks |
 //! | `acquire` | waiting for a lock at all gateways |
@@ -37,6 +38,7 @@ mod handle;
 mod lease;
 mod members;
 mod messages;
+mod relay;
 mod table;
 
 use std::sync::atomic::AtomicBool;
@@ -76,6 +78,8 @@ pub(crate) struct GatewayLocks {
     lock_table_changed: Notify,
     /// Starts the next renewal early.
     renew_now: Notify,
+    /// The last renewal, which this gateway relays to others.
+    last_read: Mutex<Option<relay::Read>>,
     /// The error of the last renewal, if it failed.
     renewal_error: Mutex<Option<KvError>>,
     /// Wakes the waiters for a renewal in their order of arrival. A `watch` channel would pick a random order.
