@@ -28,7 +28,7 @@ use tokio::sync::{oneshot, watch};
 const RECORDED: [(&str, u64, u64); 13] = [
     ("point read", 32, 0),
     ("point update", 112, 0),
-    ("insert", 103, 1),
+    ("insert", 103, 0),
     ("new-order", 1588, 1),
     ("payment", 431, 1),
     ("order-status", 336, 1),

@@ -219,7 +219,7 @@ impl Leaseholders {
     }
 
     /// Keeps the gap after `key`, which is about to be inserted, if that is worth it: the next keys are often higher.
-    fn load_gap(&self, state: &RangeState, key: &Key) {
+    pub(super) fn load_gap(&self, state: &RangeState, key: &Key) {
         let begun = {
             let inner = &mut *state.lock();
             inner.cache.gaps.begin(key, &inner.span.end, &inner.latches)

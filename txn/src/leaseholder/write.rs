@@ -115,6 +115,11 @@ impl Leaseholders {
                 mvcc::delete_intent(&mut batch, &write.key);
             }
         }
+        if writes.len() <= APPENDS_MAX {
+            // These rows took a seek. The next ones often have higher keys, and need none.
+            let sought = writes.iter().zip(&known).zip(&newest).filter(|((_, known), found)| known.is_none() && found.newest.is_none());
+            sought.filter(|((write, _), _)| write.landing == Landing::Absent).for_each(|((write, _), _)| self.load_gap(state, &write.key));
+        }
         mvcc::put_versions(&mut batch, need, attempt, writes.iter().map(|write| (&write.key[..], write.value.as_ref())));
         Ok(Outcome::Propose(Box::new(Evaluated { lease, latches, batch, after, response: Response::Committed(need) })))
     }
@@ -614,6 +619,8 @@ pub(super) fn of_one_index(a: &Write, b: &Write) -> bool {
 
 /// Locks that are gone through for each of many writes.
 const LOCKS_A_WRITE: usize = 8;
+/// Writes of a commit up to which its unchecked inserts load gaps.
+const APPENDS_MAX: usize = 8;
 /// Writes of one commit of which what was written is kept in memory.
 const KEPT_MAX: usize = 1024;
 /// Entries of the lock space that one resolution of a span looks at.

@@ -1,8 +1,8 @@
 //! Gaps: spans without any version or intent. Inserts with ascending keys learn from them that their keys are free.
 //!
 //! ```text
-//!   load    a lock has found its key absent      the gap reaches from there to the next version, intent or write latch
-//!   lock    the key lies in a gap                → it has no version
+//!   load    a lock or insert found no version    the gap reaches from there to the next version, intent or write latch
+//!   look    the key lies in a gap                → it has no version
 //!   write   latch taken in a gap                 → the gap now begins after that key
 //! ```
 //! A load costs as much as a few look-ups, and random keys never use its gap. So hits pay for loads, and only one miss in [`UNPAID`] loads for free.

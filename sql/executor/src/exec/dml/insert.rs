@@ -182,7 +182,7 @@ impl Operator for InsertOperator {
             None if state.blind => state.insert_blind(insert, rows, cx)?,
             None => state.insert_checked(insert, rows, cx).await?,
             Some(conflict) => {
-                let (written, done) = state.insert_or(insert, conflict, rows, cx).await?;
+                let (written, done) = insert_or((&state.writer, &mut state.touched), insert, conflict, rows, cx).await?;
                 state.keep_rest(batch, done);
                 written
             }
@@ -221,18 +221,23 @@ fn may_write_blind(cx: &ExecContext<'_>) -> bool {
     cx.autocommit && !cx.txn.has_restarted()
 }
 
-/// Inserts the only row of a statement without ON CONFLICT, and returns it whole. `ordinals`: from [`source_ordinals`].
+/// Inserts the only row of a statement, and returns the row that RETURNING sees. `None`: ON CONFLICT has left it out. `ordinals`: from [`source_ordinals`].
 pub(in crate::exec) async fn insert_row(
     insert: &Insert,
     writer: &TableWriter,
     ordinals: &[usize],
     source: Vec<Datum>,
     cx: &mut ExecContext<'_>,
-) -> Result<Vec<Datum>> {
+) -> Result<Option<Vec<Datum>>> {
     let mut row = vec![Datum::Null; writer.reader.width];
     ordinals.iter().zip(source).for_each(|(ordinal, value)| row[*ordinal] = value);
     fk::region_key::place_one(&insert.table, (None, &mut row), cx).await?;
     check_constraints(&insert.table, &insert.checks, &mut row, cx)?;
+    if let Some(conflict) = &insert.conflict {
+        let (written, _) = Box::pin(insert_or((writer, &mut ChangedKeys::default()), insert, conflict, vec![row], cx)).await?;
+        cx.state.affected += written.len as u64;
+        return Ok((!written.is_empty()).then_some(written.datums));
+    }
     let entries = writer.entries(&row, &insert.checks, cx)?;
     if may_write_blind(cx) {
         count_written(insert.table.id, TableAccess::Insert, 1, cx);
@@ -244,7 +249,7 @@ pub(in crate::exec) async fn insert_row(
     }
     fk::note_insert(&insert.table, &row, cx)?;
     cx.state.affected += 1;
-    Ok(row)
+    Ok(Some(row))
 }
 
 /// Writes an entry of a new row. The commit checks that a unique key is free.
@@ -352,59 +357,58 @@ impl State {
         }
         Ok(written)
     }
+}
 
-    /// ON CONFLICT: the keys of all rows are locked, and then the rows are taken one by one. It stops early if they are wide, and returns how
-    /// many it has taken.
-    async fn insert_or(
-        &mut self,
-        insert: &Insert,
-        conflict: &OnConflict,
-        mut rows: Vec<Vec<Datum>>,
-        cx: &mut ExecContext<'_>,
-    ) -> Result<(RowBatch, usize)> {
-        let (writer, touched) = (&*self.writer, &mut self.touched);
-        let upsert = Upsert { writer, insert, conflict };
-        let mut locked = upsert.lock(&mut rows, cx).await?;
-        touched.load(writer, locked.existing.values().map(Vec::as_slice), cx).await?;
-        let width = writer.reader.width;
-        let mut written = RowBatch::new(if returns_update_flag(insert) { 2 * width + 1 } else { width });
-        let (mut done, mut bytes) = (0, 0);
-        for (mut row, entries) in rows.into_iter().zip(std::mem::take(&mut locked.entries)) {
-            if bytes >= WIDE_BATCH_BYTES {
-                break;
-            }
-            done += 1;
-            let (update, old) = match upsert.met(&row, &entries, &locked, cx).await? {
-                Met::Nothing => {
-                    touched.insert(writer.primary_key(&row)?);
-                    writer.insert(&row, entries, &mut locked.known, cx)?;
-                    fk::note_insert(&insert.table, &row, cx)?;
-                    append_replaced(insert, &mut row, None);
-                    written.push_owned(row);
-                    continue;
-                }
-                Met::Skip => continue,
-                Met::Update(update, old) => (update, old),
-            };
-            let key = writer.primary_key(&old)?;
-            if touched.contains(&key) {
-                return Err(affected_twice());
-            }
-            let Some(mut new) = upsert.updated(update, &old, &row, cx).await? else { continue };
-            must_stay_in_partition(&insert.table, &insert.checks, &new, cx)?;
-            fk::region_key::place_one(&insert.table, (Some(&old), &mut new), cx).await?;
-            check_constraints(&insert.table, &insert.checks, &mut new, cx)?;
-            let before = writer.entries(&old, &insert.checks, cx)?;
-            let after = writer.entries(&new, &insert.checks, cx)?;
-            writer.learn(writer.keys_to_learn(&before, &after), &mut locked.known, cx).await?;
-            writer.update((&old, &before), (&new, after), &mut locked.known, cx)?;
-            touched.insert(key);
-            touched.insert(writer.primary_key(&new)?);
-            fk::note_update(&insert.table, &old, &new, cx)?;
-            bytes += bytes_of(&new);
-            append_replaced(insert, &mut new, Some(old));
-            written.push_owned(new);
+/// ON CONFLICT: the keys of all rows are locked, and then the rows are taken one by one. It stops early if they are wide, and returns how
+/// many it has taken.
+async fn insert_or(
+    (writer, touched): (&TableWriter, &mut ChangedKeys),
+    insert: &Insert,
+    conflict: &OnConflict,
+    mut rows: Vec<Vec<Datum>>,
+    cx: &mut ExecContext<'_>,
+) -> Result<(RowBatch, usize)> {
+    let upsert = Upsert { writer, insert, conflict };
+    let mut locked = upsert.lock(&mut rows, cx).await?;
+    touched.load(writer, locked.existing.values().map(Vec::as_slice), cx).await?;
+    let width = writer.reader.width;
+    let mut written = RowBatch::new(if returns_update_flag(insert) { 2 * width + 1 } else { width });
+    let (mut done, mut bytes) = (0, 0);
+    for (mut row, entries) in rows.into_iter().zip(std::mem::take(&mut locked.entries)) {
+        if bytes >= WIDE_BATCH_BYTES {
+            break;
         }
-        Ok((written, done))
+        done += 1;
+        let (update, old) = match upsert.met(&row, &entries, &locked, cx).await? {
+            Met::Nothing => {
+                touched.insert(writer.primary_key(&row)?);
+                writer.insert(&row, entries, &mut locked.known, cx)?;
+                fk::note_insert(&insert.table, &row, cx)?;
+                append_replaced(insert, &mut row, None);
+                written.push_owned(row);
+                continue;
+            }
+            Met::Skip => continue,
+            Met::Update(update, old) => (update, old),
+        };
+        let key = writer.primary_key(&old)?;
+        if touched.contains(&key) {
+            return Err(affected_twice());
+        }
+        let Some(mut new) = upsert.updated(update, &old, &row, cx).await? else { continue };
+        must_stay_in_partition(&insert.table, &insert.checks, &new, cx)?;
+        fk::region_key::place_one(&insert.table, (Some(&old), &mut new), cx).await?;
+        check_constraints(&insert.table, &insert.checks, &mut new, cx)?;
+        let before = writer.entries(&old, &insert.checks, cx)?;
+        let after = writer.entries(&new, &insert.checks, cx)?;
+        writer.learn(writer.keys_to_learn(&before, &after), &mut locked.known, cx).await?;
+        writer.update((&old, &before), (&new, after), &mut locked.known, cx)?;
+        touched.insert(key);
+        touched.insert(writer.primary_key(&new)?);
+        fk::note_update(&insert.table, &old, &new, cx)?;
+        bytes += bytes_of(&new);
+        append_replaced(insert, &mut new, Some(old));
+        written.push_owned(new);
     }
+    Ok((written, done))
 }

@@ -3,10 +3,10 @@
 //! ```text
 //!   source                                  steps                  action
 //!   one row of VALUES, or no table     ─▶   projections,     ─▶    return the row, or
-//!   the row with a whole unique key         LIMIT                  insert, update or delete it, and compute RETURNING
+//!   the row with a whole unique key         LIMIT                  insert, upsert, update or delete it, and compute RETURNING
+//!   the first row of a range
 //! ```
-//! Such a plan has no filter, subquery, trigger or routine. It sends the transaction the same reads and writes as its operators would, and shares
-//! their code for expressions, constraints, index entries and foreign keys.
+//! Such a plan has no subquery, trigger or routine. It shares the operators' code for expressions, constraints, index entries and foreign keys.
 
 mod read;
 
@@ -15,7 +15,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use smallvec::SmallVec;
 
-use self::read::PointRead;
+use self::read::TableRead;
 use super::batch::RowBatch;
 use super::context::ExecContext;
 use super::dml::checks::has_view_checks;
@@ -29,13 +29,13 @@ use super::relational::limit::count_of;
 use super::{subquery, trigger, walk};
 use crate::error::Result;
 use crate::plan::expr::Expr;
-use crate::plan::node::{Node, Plan};
+use crate::plan::node::{Insert, Node, Plan};
 use crate::types::Datum;
 
 /// What a run needs beside the plan's own expressions.
 pub(super) struct PointPlan {
     /// `None`: the source is no table.
-    read: Option<PointRead>,
+    read: Option<TableRead>,
     action: Action,
     /// The source or a projection calls `nextval`.
     calls_nextval: bool,
@@ -54,29 +54,29 @@ enum Action {
 
 /// The nodes below the action: the source, and the steps from the last to the first.
 struct Chain<'p> {
-    source: &'p Node,
+    source: &'p Plan,
     steps: SmallVec<[&'p Node; 4]>,
 }
 
 impl<'p> Chain<'p> {
     fn of(plan: &'p Plan) -> Self {
         let mut source = match &plan.node {
-            Node::Insert(insert) => &insert.source.node,
-            Node::Update(update) => &update.source.node,
-            Node::Delete(delete) => &delete.source.node,
-            query => query,
+            Node::Insert(insert) => &insert.source,
+            Node::Update(update) => &update.source,
+            Node::Delete(delete) => &delete.source,
+            _ => plan,
         };
         let mut steps = SmallVec::new();
-        while let Node::Project { input, .. } | Node::Limit { input, offset: None, with_ties: None, .. } = source {
-            steps.push(source);
-            source = &input.node;
+        while let Node::Project { input, .. } | Node::Limit { input, offset: None, with_ties: None, .. } = &source.node {
+            steps.push(&source.node);
+            source = input;
         }
         Chain { source, steps }
     }
 
     /// The expressions that compute its rows.
     fn values(&self) -> impl Iterator<Item = &'p Expr> {
-        self.steps.iter().copied().chain([self.source]).flat_map(|node| match node {
+        self.steps.iter().copied().chain([&self.source.node]).flat_map(|node| match node {
             Node::Project { exprs, .. } => &exprs[..],
             Node::Values { rows } => rows.first().map_or(&[][..], Vec::as_slice),
             _ => &[],
@@ -84,7 +84,7 @@ impl<'p> Chain<'p> {
     }
 
     fn limits(&self) -> impl Iterator<Item = &'p Expr> {
-        self.steps.iter().copied().chain([self.source]).filter_map(|node| match node {
+        self.steps.iter().copied().chain([&self.source.node]).filter_map(|node| match node {
             Node::Limit { limit, .. } => limit.as_ref(),
             Node::Scan(scan) => scan.limit.as_ref(),
             _ => None,
@@ -108,6 +108,11 @@ fn needs_operators(expr: &Expr) -> bool {
     })
 }
 
+fn conflict_suspends(insert: &Insert) -> bool {
+    let update = insert.conflict.as_ref().and_then(|conflict| conflict.update.as_ref());
+    update.is_some_and(|update| walk::any_suspends(update.assignments.iter().map(|(_, value)| value).chain(&update.predicate)))
+}
+
 fn returning(plan: &Plan) -> Option<&[Expr]> {
     match &plan.node {
         Node::Insert(insert) => insert.returning.as_deref(),
@@ -121,7 +126,7 @@ impl Action {
     /// `is_locked`: whether the source locks its row; `None` if the source is no table.
     fn of(plan: &Plan, is_locked: Option<bool>) -> Option<Action> {
         match (&plan.node, is_locked) {
-            (Node::Insert(insert), None) if insert.conflict.is_none() && !has_view_checks(&insert.checks) => {
+            (Node::Insert(insert), None) if !conflict_suspends(insert) && !has_view_checks(&insert.checks) => {
                 Some(Action::Insert { writer: TableWriter::new(&insert.table).ok()?, ordinals: insert::source_ordinals(insert).ok()? })
             }
             (Node::Update(update), Some(true)) => {
@@ -139,9 +144,9 @@ impl PointPlan {
     /// `None`: the plan has another shape, or a fault that its operators will report. The caller has ruled out triggers and routines.
     pub(super) fn of(plan: &Arc<Plan>) -> Option<Self> {
         let chain = Chain::of(plan);
-        let (read, is_locked) = match chain.source {
+        let (read, is_locked) = match &chain.source.node {
             _ if is_switched_off() => return None,
-            Node::Scan(scan) => (Some(PointRead::of(scan)?), Some(scan.lock.is_some())),
+            Node::Scan(scan) => (Some(TableRead::of(scan)?), Some(scan.lock.is_some())),
             Node::Values { rows } if rows.len() == 1 => (None, None),
             Node::OneRow => (None, None),
             _ => return None,
@@ -174,8 +179,8 @@ impl PointPlan {
                 return Ok(None);
             }
         }
-        let mut row = match (chain.source, &self.read) {
-            (Node::Scan(scan), Some(read)) => match read.row(scan, cx).await? {
+        let mut row = match (&chain.source.node, &self.read) {
+            (Node::Scan(scan), Some(read)) => match read.row(chain.source, scan, cx).await? {
                 Some(row) => row,
                 None => return Ok(None),
             },
@@ -214,11 +219,13 @@ impl PointPlan {
         let Some(source) = source? else { return Ok(None) };
         let written = match (&self.action, &plan.node) {
             (Action::Insert { writer, ordinals }, Node::Insert(node)) => insert::insert_row(node, writer, ordinals, source, cx).await?,
-            (Action::Update(writing), Node::Update(node)) => writing.update_row(node, source, cx).await?,
-            (Action::Delete(writer, _), Node::Delete(node)) => delete::delete_rows(node, writer, &[&source], cx).await.map(|()| source)?,
+            (Action::Update(writing), Node::Update(node)) => Some(writing.update_row(node, source, cx).await?),
+            (Action::Delete(writer, _), Node::Delete(node)) => {
+                delete::delete_rows(node, writer, &[&source], cx).await.map(|()| Some(source))?
+            }
             _ => return Err(mismatch()),
         };
-        let returned = returning(plan).map(|exprs| evaluate(exprs, &written, cx)).transpose()?;
+        let returned = returning(plan).zip(written).map(|(exprs, row)| evaluate(exprs, &row, cx)).transpose()?;
         trigger::finish_statement(cx).await?;
         Ok(returned)
     }
