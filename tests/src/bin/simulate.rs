@@ -34,7 +34,8 @@ simulate --seed S [--log FILTER] [--trace]
 Instead of what the seed says: --nodes N  --clients N  --keys N  --millis N  --slow SHARE  --ttl MILLIS  --faults A,B|none  --strikes 1,2|none
     --clock-error MILLIS  --narrow  --early  --counters  --wishes  --ahead  --spill  --changes  --evict  --cold
 With one long outage on 3, 5 or 9 nodes, during which clients must commit: --availability [--outage nodes|region|link|pause] [--ranges N]
-With SQL sessions instead of key-value clients: --sql [--scenarios A,B] [--level rc|rr|ser] [--low-thresholds]
+With SQL sessions instead of key-value clients: --sql [--scenarios A,B] [--level rc|rr|ser] [--low-thresholds] [--large-cluster]
+The traffic of clusters of these sizes, which must not grow with them: --scale 30,300 [--seed S] [--log FILTER]
 With a mechanism of the protocol taken out (debug builds): --without CONTROL (may be repeated)";
 
 struct Options {
@@ -46,6 +47,8 @@ struct Options {
     verbose: bool,
     until_found: bool,
     shrink: bool,
+    /// The sizes of clusters to compare.
+    scale: Vec<usize>,
     overrides: Overrides,
 }
 
@@ -64,6 +67,7 @@ fn options() -> anyhow::Result<Option<Options>> {
         verbose: false,
         until_found: false,
         shrink: true,
+        scale: Vec::new(),
         overrides: Overrides::default(),
     };
     let mut words = std::env::args().skip(1);
@@ -105,14 +109,19 @@ fn options() -> anyhow::Result<Option<Options>> {
             "--scenarios" => plan.scenarios = Some(list(&value()?, |word| Some(word.to_owned()))?),
             "--level" => plan.level = Some(Level::named(&value()?).context("--level wants rc, rr or ser")?),
             "--low-thresholds" => plan.low_thresholds = true,
+            "--large-cluster" => plan.large_cluster = true,
+            "--scale" => options.scale = list(&value()?, |word| word.parse().ok())?,
             "--without" => plan.controls.extend(list(&value()?, Mechanism::named)?),
             "--help" => return Ok(None),
             other => anyhow::bail!("unknown option {other}\n{HELP}"),
         }
     }
-    let Overrides { sql, scenarios, level, low_thresholds, counters, wishes, ahead, changes, .. } = &options.overrides;
+    let Overrides { sql, scenarios, level, low_thresholds, large_cluster, counters, wishes, ahead, changes, .. } = &options.overrides;
     anyhow::ensure!(*sql || (scenarios.is_none() && level.is_none()), "--scenarios and --level need --sql");
-    anyhow::ensure!(!*low_thresholds || *sql && cfg!(debug_assertions), "--low-thresholds needs --sql and a debug build");
+    anyhow::ensure!(
+        !(*low_thresholds || *large_cluster) || *sql && cfg!(debug_assertions),
+        "--low-thresholds and --large-cluster need --sql and a debug build"
+    );
     anyhow::ensure!(
         !(*sql && (*counters || *wishes || *ahead || *changes)),
         "--counters, --wishes, --ahead and --changes are for key-value clients"
@@ -161,6 +170,9 @@ fn main() -> anyhow::Result<ExitCode> {
         tracing_subscriber::fmt().with_env_filter(filter).with_timer(Virtual).with_ansi(false).with_writer(std::io::stderr).init();
     }
     watch_panics();
+    if !options.scale.is_empty() {
+        return compare_sizes(&options);
+    }
     let started = Instant::now();
     let (next, stop, totals) = (AtomicU64::new(options.first), AtomicBool::new(false), Mutex::new(Totals::default()));
     std::thread::scope(|scope| {
@@ -185,6 +197,28 @@ fn main() -> anyhow::Result<ExitCode> {
         println!("{:>5} × {kind}; first seeds {:?}", seeds.len(), seeds.iter().take(5).collect::<Vec<_>>());
     }
     Ok(if totals.failed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+#[cfg(feature = "sql")]
+fn compare_sizes(options: &Options) -> anyhow::Result<ExitCode> {
+    use meridian_tests::sim::sql::scale;
+    let (mut costs, mut wrong) = (Vec::new(), Vec::new());
+    println!("{}", scale::Costs::HEADER);
+    for nodes in &options.scale {
+        let overrides =
+            Overrides { sql: true, scenarios: Some(vec![scale::NAME.into()]), nodes: Some(*nodes), ..options.overrides.clone() };
+        let report = run(Plan::with(options.first, overrides), false);
+        costs.extend(report.costs.inspect(|costs| println!("{costs}")));
+        wrong.extend(report.wrong.into_iter().map(|what| format!("{nodes} nodes: {what}")));
+    }
+    wrong.extend(scale::compare(&costs));
+    wrong.iter().for_each(|what| println!("✗ {what}"));
+    Ok(if wrong.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+#[cfg(not(feature = "sql"))]
+fn compare_sizes(_: &Options) -> anyhow::Result<ExitCode> {
+    anyhow::bail!("this simulator was built without the feature `sql`")
 }
 
 fn work(options: &Options, next: &AtomicU64, stop: &AtomicBool, totals: &Mutex<Totals>) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use meridian_clock::controls::{self, Control, Mechanism};
 use meridian_clock::{Entropy, Rng, SimulatedClock, Timestamp};
-use meridian_replication::api::{NodeId, RangeAdmin as _, RangeDescriptor, RangeHost as _, RangeId, ReplicaRole};
+use meridian_replication::api::{Locality, NodeId, RangeAdmin as _, RangeDescriptor, RangeHost as _, RangeId, ReplicaRole};
 use meridian_replication::span_config::SYSTEM_END;
 use meridian_replication::transport::LatencyMatrix;
 use meridian_replication::transport::simulated::{SimulatedNetwork, SimulatedOptions};
@@ -33,6 +33,9 @@ const START_UNIX_NANOS: u64 = 1_735_689_600_000_000_000;
 /// The voters that system ranges must have on so many nodes or more.
 const SYSTEM_VOTERS: usize = 5;
 
+/// The zones of a region, in a run that has zones.
+const ZONES: usize = 3;
+
 /// A simulated cluster.
 pub struct Cluster {
     /// What its seed stands for.
@@ -46,6 +49,9 @@ pub struct Cluster {
     /// What SQL sessions saw.
     #[cfg(feature = "sql")]
     pub sql: super::sql::History,
+    /// What a run about scale has measured.
+    #[cfg(feature = "sql")]
+    pub costs: Mutex<Option<super::sql::scale::Costs>>,
     /// What they saw beside that.
     pub notes: Arc<Notes>,
     /// What the clients of each gateway are doing now.
@@ -79,6 +85,8 @@ impl Cluster {
     /// A cluster without processes.
     pub fn new(plan: Plan, keep_trace: bool) -> Arc<Self> {
         let region = |index: usize| format!("region-{}", index % plan.regions);
+        let zone =
+            |index: usize| plan.overrides.is_about_scale().then(|| ("zone".into(), format!("zone-{}", index / plan.regions % ZONES)));
         let mut latency = LatencyMatrix::new();
         for a in 0..plan.regions {
             (0..a).for_each(|b| latency.set(&region(a), &region(b), plan.between_regions));
@@ -108,6 +116,7 @@ impl Cluster {
                 address,
                 moves,
                 region: region(index),
+                locality: Locality([("region".into(), region(index))].into_iter().chain(zone(index)).collect()),
                 clock,
                 sync_micros,
                 archive: archive.clone(),
@@ -133,6 +142,8 @@ impl Cluster {
             history,
             #[cfg(feature = "sql")]
             sql: Default::default(),
+            #[cfg(feature = "sql")]
+            costs: Mutex::default(),
             notes,
             doing,
             strikes,

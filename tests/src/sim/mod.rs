@@ -162,7 +162,8 @@ async fn observe(cluster: Arc<Cluster>) -> String {
             return "something has panicked".into();
         }
         // Leases are the subject of the key-value runs. With SQL or nine nodes the time is better spent on those.
-        sleep(Duration::from_millis(if cluster.plan.has_sql() || cluster.plan.availability.is_some() { 20 } else { 1 })).await;
+        let pause = if cluster.plan.has_sql() || cluster.plan.availability.is_some() { 20 } else { 1 };
+        sleep(Duration::from_millis(if cluster.plan.overrides.is_about_scale() { 500 } else { pause })).await;
     }
 }
 

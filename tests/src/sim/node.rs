@@ -45,6 +45,8 @@ pub struct Machine {
     pub moves: AtomicU64,
     /// Its region.
     pub region: String,
+    /// The same, with its zone if it has one.
+    pub locality: Locality,
     /// Its physical clock, which no crash resets.
     pub clock: Arc<SimulatedClock>,
     /// What a sync of its disk takes, in microseconds.
@@ -100,13 +102,7 @@ impl Process {
         let disk = if plan.overrides.cold { Arc::new(ColdEngine::new(disk, speed)) } else { disk };
         let known = Store::ident(&*disk)?.map(|ident| Identity { node: ident.node, cluster: ident.cluster });
         let addresses = Addresses { rpc: address, ..Default::default() };
-        let locality = Locality(vec![("region".into(), machine.region.clone())]);
-        let options = RegistryOptions {
-            live_window: Duration::from_millis(1500),
-            dead_after: Duration::from_secs(4),
-            refresh: Duration::from_secs(3),
-            ..Default::default()
-        };
+        let (locality, options) = (machine.locality.clone(), registry_options(plan));
         let founds = join.is_empty() && known.is_none();
         let registry = Registry::new(transport.clone(), disk.clone(), tasks.clone(), options, &entropy, addresses, locality, join)?;
         if founds {
@@ -157,12 +153,7 @@ impl Process {
         tasks.spawn(offer_first_range(store.clone(), registry.clone()));
         store.set_system_kv(system.clone());
         registry.start(system, store.clone());
-        let policy = Policy { replication_factor: plan.replication_factor, ..Policy::default() };
-        let mut options = QueueOptions { policy, retry_max: Duration::from_secs(3), ..QueueOptions::default() };
-        options.merge_look = Duration::from_millis(500);
-        if plan.wishes {
-            (options.look, options.split_requests, options.split_after) = (wishes::LOOK, 30, Duration::from_secs(1));
-        }
+        let options = queue_options(plan);
         let queue = ReplicateQueue::start(store.clone(), registry.clone(), identity.node, options, &entropy.fork("placement"), &tasks);
         Ok(Process {
             #[cfg(feature = "sql")]
@@ -216,6 +207,26 @@ impl Machine {
     pub fn set_sync_time(&self, time: Duration) {
         self.sync_micros.store(time.as_micros() as u64, Ordering::Relaxed);
     }
+}
+
+/// Short times, so that nodes are given up within a run. A run about scale has those of the product.
+fn registry_options(plan: &Plan) -> RegistryOptions {
+    let (live_window, dead_after, refresh) = (Duration::from_millis(1500), Duration::from_secs(4), Duration::from_secs(3));
+    let usual = RegistryOptions::default();
+    if plan.overrides.is_about_scale() { usual } else { RegistryOptions { live_window, dead_after, refresh, ..usual } }
+}
+
+fn queue_options(plan: &Plan) -> QueueOptions {
+    if plan.overrides.is_about_scale() {
+        return QueueOptions::default();
+    }
+    let policy = Policy { replication_factor: plan.replication_factor, ..Policy::default() };
+    let mut options = QueueOptions { policy, retry_max: Duration::from_secs(3), ..QueueOptions::default() };
+    options.merge_look = Duration::from_millis(500);
+    if plan.wishes {
+        (options.look, options.split_requests, options.split_after) = (wishes::LOOK, 30, Duration::from_secs(1));
+    }
+    options
 }
 
 fn txn_config(plan: &Plan) -> Config {

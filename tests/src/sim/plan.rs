@@ -15,6 +15,8 @@ use super::availability::{Outage, Scenario};
 
 /// The longest pause of the usual clients in a run that checks availability. Its time goes to the probes.
 const THINK_BESIDE_PROBES: Duration = Duration::from_millis(1500);
+/// The nodes of a run about scale, unless it names a number.
+const SCALE_NODES: usize = 30;
 
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -314,6 +316,8 @@ pub struct Overrides {
     pub scenarios: Option<Vec<String>>,
     /// They run with all thresholds lowered, in a debug build.
     pub low_thresholds: bool,
+    /// A few nodes behave as a large cluster does, in a debug build: with the overlay, lease relays, copysets and split range addressing.
+    pub large_cluster: bool,
     /// The isolation level of all of them.
     pub level: Option<Level>,
     /// Damage that the last audit has to find.
@@ -398,6 +402,9 @@ impl fmt::Display for Overrides {
         if self.low_thresholds {
             write!(f, " --low-thresholds")?;
         }
+        if self.large_cluster {
+            write!(f, " --large-cluster")?;
+        }
         if let Some(level) = self.level {
             write!(f, " --level {}", level.short())?;
         }
@@ -406,6 +413,11 @@ impl fmt::Display for Overrides {
 }
 
 impl Overrides {
+    /// Whether the run measures the costs of a large cluster.
+    pub fn is_about_scale(&self) -> bool {
+        self.scenarios.as_deref().is_some_and(|names| names == ["scale"])
+    }
+
     /// Whether a named scenario is about regions. Its database always has three, and a partition cuts one of them off.
     pub(super) fn needs_regions(&self) -> bool {
         self.scenarios.iter().flatten().any(|name| name.starts_with("regional_"))
@@ -420,6 +432,9 @@ impl Plan {
 
     /// The plan of `seed`, changed.
     pub fn with(seed: u64, overrides: Overrides) -> Plan {
+        if overrides.is_about_scale() {
+            return Plan::of_scale(seed, overrides);
+        }
         if !overrides.availability {
             return Plan::draw(seed, overrides);
         }
@@ -432,6 +447,27 @@ impl Plan {
         };
         let (regions, availability) = (scenario.regions, Some(scenario));
         Plan { regions, replication_factor: 3, think: THINK_BESIDE_PROBES, availability, overrides, ..Plan::draw(seed, calm) }
+    }
+
+    /// The same machines at every size: in one region for odd seeds, and in three for even ones.
+    fn of_scale(seed: u64, overrides: Overrides) -> Plan {
+        let (nodes, ms) = (overrides.nodes.unwrap_or(SCALE_NODES), Duration::from_millis);
+        let calm = Overrides { nodes: Some(nodes), faults: Some(Vec::new()), ttl: Some(0), ..overrides.clone() };
+        let drawn = Plan::draw(seed, Overrides { clock_error: overrides.clock_error.or(Some(2)), ..calm });
+        Plan {
+            regions: if seed.is_multiple_of(2) { 3 } else { 1 },
+            replication_factor: 3,
+            delay: ms(1),
+            jitter: ms(1),
+            between_regions: ms(60),
+            sync_time: ms(1),
+            log_keep_entries: 10_000,
+            flush_interval: ms(2000),
+            range_max_bytes: 512 << 20,
+            workers: 1,
+            overrides,
+            ..drawn
+        }
     }
 
     fn draw(seed: u64, overrides: Overrides) -> Plan {

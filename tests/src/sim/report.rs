@@ -69,6 +69,9 @@ pub struct Report {
     pub leases: u64,
     /// Ranges that became part of their neighbours.
     pub merges: usize,
+    /// What a run about scale has measured.
+    #[cfg(feature = "sql")]
+    pub costs: Option<super::sql::scale::Costs>,
     /// Of everything that the network did and every client saw.
     pub trace_hash: u64,
     /// Each packet, if asked for.
@@ -87,6 +90,8 @@ impl Report {
             collected: (0, 0),
             leases: 0,
             merges: 0,
+            #[cfg(feature = "sql")]
+            costs: None,
             trace_hash: 0,
             trace: Vec::new(),
         }
@@ -121,6 +126,8 @@ impl Report {
             collected: (cluster.collected(), cluster.plan.ttl.map_or(0, |ttl| cluster.history.longer_than(ttl))),
             leases,
             merges,
+            #[cfg(feature = "sql")]
+            costs: *cluster.costs.lock(),
             trace_hash,
             trace,
         }

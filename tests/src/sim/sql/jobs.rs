@@ -175,7 +175,7 @@ async fn fail_owner(cluster: &Arc<Cluster>, case: &Case, owner: usize, rng: &mut
     crate::sim::eventually(STEP_LIMIT, "every range has all its replicas", || cluster.settled()).await
 }
 
-async fn wait_until(cluster: &Cluster, node: usize, what: &str, condition: &str) -> Result<(), String> {
+pub(super) async fn wait_until(cluster: &Cluster, node: usize, what: &str, condition: &str) -> Result<(), String> {
     let (deadline, query) = (Instant::now() + STEP_LIMIT, format!("SELECT coalesce((SELECT {condition}), false)"));
     loop {
         match run(process(cluster, node)?, &query).await {
@@ -190,12 +190,12 @@ async fn wait_until(cluster: &Cluster, node: usize, what: &str, condition: &str)
     }
 }
 
-fn process(cluster: &Cluster, node: usize) -> Result<Arc<Process>, String> {
+pub(super) fn process(cluster: &Cluster, node: usize) -> Result<Arc<Process>, String> {
     cluster.process(node).ok_or_else(|| format!("node {node} is down"))
 }
 
 /// A gateway that has just returned from a fault may still lose its lease, and its transactions with it.
-async fn run_with_retries(process: Arc<Process>, sql: &str) -> Result<String, String> {
+pub(super) async fn run_with_retries(process: Arc<Process>, sql: &str) -> Result<String, String> {
     loop {
         match run(process.clone(), sql).await {
             Err(error) if error.contains(": 40001 ") => sleep(POLL).await,
@@ -205,7 +205,7 @@ async fn run_with_retries(process: Arc<Process>, sql: &str) -> Result<String, St
 }
 
 /// The values that a statement returns in a new session, separated by blanks.
-async fn run(process: Arc<Process>, sql: &str) -> Result<String, String> {
+pub(super) async fn run(process: Arc<Process>, sql: &str) -> Result<String, String> {
     let mut connection = process.sql()?.connect(Level::ReadCommitted, false).await.map_err(|error| format!("logging in: {error}"))?;
     let answer = connection.run(sql).await;
     connection.close().await;

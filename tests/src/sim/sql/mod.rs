@@ -12,6 +12,7 @@
 //!   story       a violation with the transactions around it
 //!   upgrade     a run of its own: the migrations to cluster version 8 on nodes that die
 //!   jobs        a run of its own: the owners of background jobs fail
+//!   scale       a run of its own: the traffic of a large cluster, and the loss of a zone
 //!   backups     a run of its own: the archive, backups and restores, with the files in a `bucket` that fails
 //! ```
 //! A run: the schema is created; clients run scripts and an auditor checks snapshots while the nemesis strikes; everything heals; every
@@ -25,6 +26,7 @@ mod gateway;
 mod history;
 pub(super) mod jobs;
 mod loopback;
+pub mod scale;
 mod scenarios;
 mod script;
 mod storage;
@@ -68,7 +70,7 @@ const SESSIONS_MIN: usize = 3;
 
 /// The names of all scenarios.
 pub fn scenario_names() -> impl Iterator<Item = &'static str> {
-    scenarios::named().map(|(name, _)| name).chain([upgrade::NAME, jobs::NAME, backups::NAME, backups::NAME_WITH_LOADS])
+    scenarios::named().map(|(name, _)| name).chain([upgrade::NAME, jobs::NAME, backups::NAME, backups::NAME_WITH_LOADS, scale::NAME])
 }
 
 /// What the seed of a run with SQL stands for.
@@ -113,6 +115,9 @@ pub async fn run_phases(cluster: &Arc<Cluster>) -> Result<(), String> {
     }
     if jobs::is_chosen(&cluster.plan.overrides) {
         return timeout(JOBS_LIMIT, jobs::run_phases(cluster, &mut rng)).await.map_err(|_| "the jobs hang")?;
+    }
+    if cluster.plan.overrides.is_about_scale() {
+        return Box::pin(scale::run_phases(cluster, &mut rng)).await;
     }
     if backups::is_chosen(&cluster.plan.overrides) {
         return timeout(JOBS_LIMIT, Box::pin(backups::run_phases(cluster, &mut rng))).await.map_err(|_| "the backups hang")?;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_clock::Rng;
+use meridian_replication::addressing::address_key;
 use meridian_replication::api::RangeAdmin as _;
 use meridian_sql::catalog::descriptor::{IndexState, Oid, RelationDescriptor};
 use meridian_sql::catalog::{colocation, keys, partition};
@@ -66,8 +67,13 @@ fn by_table_oid(relation: &RelationDescriptor, predicate: &str) -> String {
     predicate.replace(&format!("\"{}\"", partition::number_name()), &format!("(CASE leaf {} END)", cases.join(" ")))
 }
 
-/// The start of an index, or a place within it.
+/// The start of an index, or a place within it. A large cluster also splits range addressing.
 pub fn split_key(cluster: &Cluster, rng: &mut Rng) -> Key {
+    let key = key_in_table(cluster, rng);
+    if cluster.plan.overrides.large_cluster && rng.random_bool(0.5) { address_key(&key) } else { key }
+}
+
+fn key_in_table(cluster: &Cluster, rng: &mut Rng) -> Key {
     let indexes = cluster.processes().choose(rng).map(|process| indexes(process)).unwrap_or_default();
     let Some(index) = indexes.choose(rng) else { return keys::catalog_end() };
     if index.spans.len() > 1 {
@@ -104,6 +110,12 @@ async fn entries(txn: &mut dyn KvTxn, index: &Index) -> Result<Vec<Key>, KvError
         left.extend(page.resume);
     }
     Ok(keys)
+}
+
+/// The keys of a table's rows.
+pub(super) async fn row_keys(process: &Process, table: &str) -> Result<Vec<Key>, String> {
+    let index = indexes(process).into_iter().find(|index| index.primary && index.table == table).ok_or(format!("there is no {table}"))?;
+    entries(&mut *process.kv.begin(TxnOptions::default()), &index).await.map_err(|error| format!("reading {table}: {error}"))
 }
 
 /// Compares the number of entries of every index with the rows that it covers. This needs no plan that uses the index.
