@@ -23,5 +23,13 @@ optimized_path() {
   echo "$CARGO_TARGET_DIR/${profile/#dev/debug}/$1"
 }
 
+# One for each two cores, up to 16. The large crates depend on each other, so about two of them compile at a time.
+release_codegen_units() {
+  local units=$(($(nproc) / 2))
+  echo $((units < 1 ? 1 : units > 16 ? 16 : units))
+}
+
 # build_optimized NAME...: builds these programs with that profile.
-build_optimized() { cargo build --profile "$(optimized_profile)" "${@/#/--bin=}" >&2; }
+build_optimized() {
+  cargo build --profile "$(optimized_profile)" --config "profile.release.codegen-units=$(release_codegen_units)" "${@/#/--bin=}" >&2
+}
