@@ -270,7 +270,7 @@ groups:
           severity: warning
         annotations:
           summary: "A replication slot of {{ $labels.job }} is {{ $value | humanizeDuration }} behind."
-          runbook: "Find it in pg_replication_slots. Restart its consumer, or drop the slot: it holds back garbage collection."
+          runbook: "Find it in pg_replication_slots. Restart its consumer, or drop the slot. Its changes take disk space until --snapshot-age-max, and then it is lost."
 
       - alert: MeridianSlotLost
         expr: max by (job) (meridian_replication_slots_lost) > 0
