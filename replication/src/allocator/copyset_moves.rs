@@ -4,6 +4,7 @@
 //! the move of a whole range, and a new leaseholder continues it without further state.
 
 use super::balance::Imbalance;
+use super::demand::Afar;
 use super::{Action, Decision, View, Why, fullness, without};
 use crate::api::{NodeId, RangeDescriptor, ReplicaRole};
 use crate::copysets::Copysets;
@@ -32,7 +33,19 @@ impl View<'_> {
 
     /// Whether this swap brings a replica home.
     pub(super) fn gathers(&self, remove: NodeId, add: NodeId) -> bool {
-        self.is_away(remove) && !self.is_away(add) && self.stores.has_spare_room(add, self.footprint)
+        self.is_away(remove) && !self.is_away(add) && self.stores.has_spare_room(add, self.footprint) && self.leads_as_well(add, remove)
+    }
+
+    /// The best node of the home for the voter on `remove`, if that is away.
+    pub(super) fn best_at_home(&self, remove: NodeId, others: &[NodeId]) -> Option<NodeId> {
+        let is_free = |node: NodeId| !self.voters.contains(&node) && !self.silent.contains(&node);
+        self.is_away(remove).then(|| self.best_voter(others, |node| is_free(node) && self.gathers(remove, node)))?
+    }
+
+    /// Whether `add` is as good a place for the lease as `remove` is: by the table's preferences, and by the region of the load.
+    fn leads_as_well(&self, add: NodeId, remove: NodeId) -> bool {
+        let by_region = |node: NodeId| Afar { nodes: 0, ..self.afar(node) };
+        self.wanted.lease_places(&[self.place(add), self.place(remove)])[0] && !by_region(remove).nearly_below(by_region(add))
     }
 
     /// The first swap towards another copyset, if the whole move is worth it.
@@ -53,7 +66,8 @@ impl View<'_> {
 
     fn plan_move(&self, set: &[NodeId]) -> Option<Move> {
         // The load would fetch the range back.
-        if set.iter().all(|node| self.afar(self.us).nearly_below(self.afar(*node))) {
+        let is_nearer = |voter: Afar| set.iter().all(|node| voter.nearly_below(self.afar(*node)));
+        if self.voters.iter().any(|voter| is_nearer(self.afar(*voter))) {
             return None;
         }
         let (mut voters, mut planned) = (self.voters.clone(), None::<Move>);
@@ -78,8 +92,10 @@ impl View<'_> {
             let has_room = self.status(*node).is_some_and(|c| self.takes_replicas(c)) && self.stores.has_spare_room(*node, self.footprint);
             has_room && !voters.contains(node) && !self.silent.contains(node)
         };
-        let is_as_good =
-            |node: &NodeId| self.misfit_with(&others, *node) <= now && self.worth(*node, &others) >= self.worth(remove, &others);
+        let is_as_good = |node: &NodeId| {
+            let is_as_diverse = self.worth(*node, &others) >= self.worth(remove, &others);
+            self.misfit_with(&others, *node) <= now && is_as_diverse && self.leads_as_well(*node, remove)
+        };
         set.iter().copied().filter(is_free).filter(is_as_good).min_by_key(|node| self.crowding(*node))
     }
 

@@ -465,7 +465,7 @@ impl View<'_> {
             let others = without(&self.voters, remove);
             // For balance nobody takes the place of a replica that is wanted as it is.
             let new = if self.silent.is_empty() { None } else { self.best_new(&others) };
-            for add in self.best_addition(&others).into_iter().chain(new) {
+            for add in self.best_addition(&others).into_iter().chain(new).chain(self.best_at_home(remove, &others)) {
                 let fit = self.misfit_with(&others, add);
                 let (before, after) = (self.worth(remove, &others), self.worth(add, &others));
                 let gain = if fit <= now { after.saturating_sub(before) } else { 0 };

@@ -118,6 +118,7 @@ impl Registry {
             Question::Manage { order, nodes } => {
                 self.answer_manage(order, &nodes).await.map(Answer::Members).map_err(|error| error.to_string())
             }
+            Question::PeerFaults => Ok(Answer::PeerFaults(self.peer_faults())),
             Question::Init => Err("already answered".into()),
         }
     }

@@ -199,6 +199,8 @@ pub(super) enum Question {
     Upgrade { finish: bool, without: Vec<NodeId> },
     /// How do the nodes do? With an order to some of them, if there is one.
     Manage { order: Option<Order>, nodes: Vec<NodeId> },
+    /// Which of the nodes that you share ranges with are in trouble? From cluster version 10 on.
+    PeerFaults,
 }
 
 /// A call with what was added to it later.
@@ -255,6 +257,15 @@ pub(super) enum Answer {
     Upgrade(UpgradeStatus),
     /// To `Manage`.
     Members(Vec<Member>),
+    /// To `PeerFaults`.
+    PeerFaults(PeerFaults),
+}
+
+/// What a store has noticed of its peers.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct PeerFaults {
+    pub lost: Vec<NodeId>,
+    pub impaired_disks: Vec<NodeId>,
 }
 
 /// How far the upgrade of the cluster is.

@@ -4,9 +4,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::records::{Abilities, NodeRecord};
-use super::{Duty, Health, Registry, RegistryError};
+use futures::future::try_join_all;
+
+use super::records::{Abilities, Answer, Call, NodeRecord, PeerFaults, Question, decode};
+use super::{CALL_DEADLINE, Duty, Health, Registry, RegistryError};
 use crate::api::{NodeId, RangeDescriptor, SystemError};
+use crate::transport::{Service, TrafficClass};
 
 /// Ranges that a refusal names.
 const NAMED_RANGES_MAX: usize = 10;
@@ -17,18 +20,18 @@ impl Registry {
         let is_drained = |node: NodeId| {
             members.iter().any(|(record, abilities)| record.id == node && matches!(abilities.duty, Duty::Draining | Duty::Drained))
         };
-        let host = self.host.get();
+        let faults = self.faults_around(nodes).await?;
         let (mut stopping, mut unavailable) = (Vec::new(), BTreeMap::new());
         for status in self.statuses() {
             // The store notices a silent peer within half a second, the registry within three.
-            let is_down = status.health != Health::Live || host.is_some_and(|host| host.is_lost(status.id));
+            let is_down = status.health != Health::Live || faults.lost.contains(&status.id);
             if is_down {
                 unavailable.insert(status.id, "is down");
             } else if nodes.contains(&status.id) {
                 stopping.push(status.id);
             } else if is_drained(status.id) {
                 unavailable.insert(status.id, "is drained");
-            } else if host.is_some_and(|host| host.has_impaired_disk(status.id)) {
+            } else if faults.impaired_disks.contains(&status.id) {
                 unavailable.insert(status.id, "has a stalled or slow disk");
             }
         }
@@ -36,6 +39,34 @@ impl Registry {
             return Ok(());
         }
         refusal(&self.all_ranges().await?, &stopping, &unavailable).map_or(Ok(()), |why| Err(SystemError(why).into()))
+    }
+
+    pub(super) fn peer_faults(&self) -> PeerFaults {
+        let Some(host) = self.host.get() else { return PeerFaults::default() };
+        let nodes: Vec<NodeId> = self.table.lock().members().collect();
+        let lost = nodes.iter().copied().filter(|node| host.is_lost(*node)).collect();
+        PeerFaults { lost, impaired_disks: nodes.into_iter().filter(|node| host.has_impaired_disk(*node)).collect() }
+    }
+
+    /// The faults that this store knows. With copysets it does not watch the peers of `nodes`, so those are asked too.
+    async fn faults_around(&self, nodes: &[NodeId]) -> Result<PeerFaults, RegistryError> {
+        let (mut faults, has_copysets) = (self.peer_faults(), !self.copysets().sets().is_empty());
+        let asked = nodes.iter().filter(|node| has_copysets && self.health(**node) == Health::Live && !faults.lost.contains(node));
+        let asked: Vec<NodeId> = asked.copied().collect();
+        for theirs in try_join_all(asked.into_iter().map(|node| self.ask_for_faults(node))).await? {
+            faults.lost.extend(theirs.lost);
+            faults.impaired_disks.extend(theirs.impaired_disks);
+        }
+        Ok(faults)
+    }
+
+    async fn ask_for_faults(&self, node: NodeId) -> Result<PeerFaults, SystemError> {
+        let call = Call::of(Question::PeerFaults).encode();
+        let answer = self.transport.call(node, TrafficClass::Control, Service::Registry, call, CALL_DEADLINE).await;
+        match decode(&answer.map_err(|error| SystemError(format!("{node} does not answer: {error}")))?).map_err(SystemError)? {
+            Answer::PeerFaults(faults) => Ok(faults),
+            other => Err(SystemError(format!("unexpected answer: {other:?}"))),
+        }
     }
 }
 

@@ -610,6 +610,11 @@ impl Router {
         }
     }
 
+    /// Whether the last call to `node` failed.
+    pub(crate) fn is_unreached(&self, node: NodeId) -> bool {
+        self.links.is_unreached(node)
+    }
+
     /// Whether replication or the registry of nodes has stopped hearing from `node`.
     pub(crate) fn looks_dead(&self, node: NodeId) -> bool {
         self.host.is_lost(node) || !self.directory.node(node).is_some_and(|info| info.live)

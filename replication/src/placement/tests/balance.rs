@@ -13,7 +13,7 @@ use crate::allocator::{Candidate, ClusterView, Policy, decide, system_voters};
 use crate::api::{Locality, NodeId, RangeDescriptor, RangeId};
 use crate::copysets::Copysets;
 use crate::registry::{Duty, Health};
-use crate::span_config::SpanConfig;
+use crate::span_config::{Constraint, SpanConfig};
 use crate::store_usage::StoreUsage;
 
 const MIB: u64 = 1 << 20;
@@ -143,6 +143,14 @@ fn ranges_spread_over_copysets_and_stay_within_one() {
         assert!(model.ranges.iter().all(|range| copysets_of(&model, range) == 1));
         assert!(is_even(&model.sums(|_| 1), 125), "{:?}", model.sums(|_| 1));
     }
+}
+
+#[test]
+fn a_range_keeps_a_voter_where_its_lease_is_wanted() {
+    let mut model = with_copysets(&[1, 2, 3, 4].repeat(6));
+    model.wish = SpanConfig { leases: vec![vec![Constraint { tier: "zone".into(), ..Constraint::region("1") }]], ..SpanConfig::default() };
+    model.settle();
+    assert!(model.ranges.iter().all(|range| range.lease.0 % 4 == 1));
 }
 
 #[test]

@@ -28,6 +28,8 @@ const RENEW_EVERY: Duration = Duration::from_millis(200);
 const REPAIR_EVERY: Duration = Duration::from_millis(300);
 /// A member that leaves questions unanswered for so long is evicted, even if its node looks alive.
 const SILENT_MAX: Duration = Duration::from_secs(3);
+/// The same in a large cluster, whose stores watch only a few nodes, if calls to the member fail.
+const UNREACHED_MAX: Duration = Duration::from_secs(1);
 /// The pause before an unanswered question is repeated.
 const ASK_AGAIN: Duration = Duration::from_millis(50);
 
@@ -251,11 +253,16 @@ pub(in crate::coordinator) async fn ask_or_fence(
             Standing::Live(_) => match ask(gateway, member, question).await {
                 Some(Answer::OtherEpoch) => evict(gateway, member).await?,
                 Some(answer) => return Ok(Some(answer)),
-                None if gateway.router.looks_dead(member.node) || since.elapsed() > SILENT_MAX => evict(gateway, member).await?,
+                None if is_given_up(gateway, member, since.elapsed()) => evict(gateway, member).await?,
                 None => sleep(ASK_AGAIN).await,
             },
         }
     }
+}
+
+fn is_given_up(gateway: &Gateway, member: Member, silence: Duration) -> bool {
+    let is_unreached = || relay::is_in_use(gateway) && gateway.router.is_unreached(member.node);
+    gateway.router.looks_dead(member.node) || silence > SILENT_MAX || silence > UNREACHED_MAX && is_unreached()
 }
 
 /// Marks the row of a member as evicted (G1).
