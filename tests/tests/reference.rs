@@ -140,9 +140,9 @@ const OF_OTHERS: &str = "--active-warehouses --conns --create --display-format -
 #[test]
 fn every_flag_exists() -> Result<()> {
     let mut known: BTreeSet<String> = OF_OTHERS.split(' ').map(str::to_owned).collect();
-    let sources = |path: &&String| {
-        path.starts_with("scripts/") || ["rs", "py"].iter().any(|end| path.ends_with(end)) || path.as_str() == "docs/reference/commands.md"
-    };
+    let completion = Command::new(binary()).args(["reference", "completion", "bash"]).output()?.stdout;
+    known.extend(FLAG.find_iter(&String::from_utf8_lossy(&completion)).map(|flag| flag.as_str().to_owned()));
+    let sources = |path: &&String| path.starts_with("scripts/") || ["rs", "py"].iter().any(|end| path.ends_with(end));
     for path in files()?.iter().filter(sources) {
         let text = std::fs::read(root().join(path)).unwrap_or_default();
         known.extend(FLAG.find_iter(&String::from_utf8_lossy(&text)).map(|flag| flag.as_str().to_owned()));
