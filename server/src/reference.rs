@@ -58,7 +58,7 @@ pub fn page(mut cli: Command) -> String {
         "# Commands, flags and settings\n\n\
          `meridian reference page` prints this page from the code. A flag that several commands share is described once.\n\n## Commands\n",
     );
-    commands(&cli, &mut BTreeMap::new(), &mut out);
+    commands(&cli, &mut out);
     out += "\n## Settings\n\n`SET`, `SHOW`, `RESET`, `pg_settings`, and `options=-c%20name%3Dvalue` in a connection's URL. Names and meanings are PostgreSQL's where it has them.\n\n";
     out += "| setting | default | values | meaning |\n|---|---|---|---|\n";
     for setting in SETTINGS.iter().chain(PRESETS) {
@@ -88,34 +88,82 @@ fn default_from_flag(cli: &Command, setting: &str) -> Option<String> {
     default.rsplit(':').next().map(str::to_owned)
 }
 
-/// Appends a section for each command. `described` maps each flag's table row to the first command that printed it.
-fn commands(command: &Command, described: &mut BTreeMap<String, String>, out: &mut String) {
-    for inner in command.get_subcommands().filter(|c| !c.is_hide_set() && c.get_name() != "help") {
-        if inner.has_subcommands() {
-            commands(inner, described, out);
+/// The commands below `command` that have no subcommands, or `command` itself.
+fn leaves(command: &Command) -> Vec<&Command> {
+    if command.has_subcommands() { subcommands(command).flat_map(leaves).collect() } else { vec![command] }
+}
+
+fn subcommands(command: &Command) -> impl Iterator<Item = &Command> {
+    command.get_subcommands().filter(|inner| !inner.is_hide_set() && inner.get_name() != "help")
+}
+
+fn full_name(command: &Command) -> &str {
+    command.get_bin_name().unwrap_or(command.get_name())
+}
+
+fn about(command: &Command) -> String {
+    command.get_long_about().or_else(|| command.get_about()).map(ToString::to_string).unwrap_or_default()
+}
+
+fn flag_row(arg: &Arg) -> String {
+    let default = default_of(arg).map(|text| format!("`{text}`")).unwrap_or_default();
+    format!("| `{}` | {default} | {} |", cell(&usage(arg)), cell(&help(arg)))
+}
+
+/// Appends a section for each command. The workloads get one line each.
+fn commands(cli: &Command, out: &mut String) {
+    let mut described = BTreeMap::new();
+    for group in subcommands(cli) {
+        if group.get_name() == "workload" {
+            _ = writeln!(out, "\n### `{}`\n\nEach of these commands lists its flags with `--help`.\n", full_name(group));
+            *out += "| command | meaning |\n|---|---|\n";
+            leaves(group).into_iter().for_each(|leaf| _ = writeln!(out, "| `{}` | {} |", name_within(group, leaf), cell(&about(leaf))));
             continue;
         }
-        let name = inner.get_bin_name().unwrap_or(inner.get_name());
-        let about = inner.get_long_about().or_else(|| inner.get_about()).map(ToString::to_string).unwrap_or_default();
-        _ = writeln!(out, "\n### `{name}`\n\n{about}");
-        let mut rows = String::new();
-        let mut shared: BTreeMap<String, Vec<String>> = BTreeMap::new();
-        for arg in shown(inner) {
-            let default = default_of(arg).map(|text| format!("`{text}`")).unwrap_or_default();
-            let row = format!("| `{}` | {default} | {} |\n", cell(&usage(arg)), cell(&help(arg)));
-            if let (Some(long), Some(first)) = (arg.get_long(), described.get(&row)) {
-                shared.entry(first.clone()).or_default().push(format!("`--{long}`"));
-                continue;
-            }
-            rows.push_str(&row);
-            described.insert(row, name.to_owned());
+        let shared = shared_flags(group, out);
+        leaves(group).into_iter().for_each(|leaf| section(leaf, &shared, &mut described, out));
+    }
+}
+
+fn name_within<'a>(group: &Command, leaf: &'a Command) -> &'a str {
+    full_name(leaf).trim_start_matches(full_name(group)).trim_start()
+}
+
+/// Appends the flags that several commands of a group take, and returns their rows.
+fn shared_flags(group: &Command, out: &mut String) -> Vec<String> {
+    let (leaves, mut users) = (leaves(group), BTreeMap::<String, Vec<String>>::new());
+    for leaf in &leaves {
+        for arg in shown(leaf).filter(|arg| arg.get_long().is_some()) {
+            users.entry(flag_row(arg)).or_default().push(format!("`{}`", name_within(group, leaf)));
         }
-        if !rows.is_empty() {
-            _ = write!(out, "\n| flag | default | meaning |\n|---|---|---|\n{rows}");
+    }
+    users.retain(|_, names| names.len() > 1);
+    if !users.is_empty() {
+        _ = writeln!(out, "\n### `{}`\n\n| shared flag | default | meaning | commands |\n|---|---|---|---|", full_name(group));
+    }
+    for (row, names) in &users {
+        _ = writeln!(out, "{row} {} |", if names.len() == leaves.len() { "all".to_owned() } else { names.join(", ") });
+    }
+    users.into_keys().collect()
+}
+
+/// Appends one command, without the `shared` flags of its group. `described` maps each flag's row to the first command that printed it.
+fn section<'a>(command: &'a Command, shared: &[String], described: &mut BTreeMap<String, &'a str>, out: &mut String) {
+    _ = writeln!(out, "\n### `{}`\n\n{}", full_name(command), about(command));
+    let (mut rows, mut repeated) = (String::new(), BTreeMap::<&str, Vec<String>>::new());
+    for (arg, row) in shown(command).map(|arg| (arg, flag_row(arg))).filter(|(_, row)| !shared.contains(row)) {
+        if let (Some(long), Some(first)) = (arg.get_long(), described.get(&row)) {
+            repeated.entry(first).or_default().push(format!("`--{long}`"));
+        } else {
+            _ = writeln!(rows, "{row}");
+            described.insert(row, full_name(command));
         }
-        for (first, flags) in shared {
-            _ = writeln!(out, "\nAs for [`{first}`](#{}): {}.", first.replace(' ', "-"), flags.join(", "));
-        }
+    }
+    if !rows.is_empty() {
+        _ = write!(out, "\n| flag | default | meaning |\n|---|---|---|\n{rows}");
+    }
+    for (first, flags) in repeated {
+        _ = writeln!(out, "\nIt also takes these flags of [`{first}`](#{}): {}.", first.replace(' ', "-"), flags.join(", "));
     }
 }
 
