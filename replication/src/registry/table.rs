@@ -1,5 +1,6 @@
 //! What one node knows of the others: pure state, merged from gossip, ranges and calls in any order to the same result.
 
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,6 +39,8 @@ pub(super) struct Table {
     first_range: Option<Arc<RangeDescriptor>>,
     /// Raised when records or the first range change.
     version: u64,
+    /// Of the records. Every heartbeat needs it.
+    digest: OnceCell<u64>,
 }
 
 impl Table {
@@ -126,6 +129,7 @@ impl Table {
             }
         }
         self.version += 1;
+        self.digest.take();
         true
     }
 
@@ -189,6 +193,10 @@ impl Table {
 
     /// Equal for tables with the same records.
     pub fn digest(&self) -> u64 {
+        *self.digest.get_or_init(|| self.compute_digest())
+    }
+
+    fn compute_digest(&self) -> u64 {
         self.records().fold(0xcbf2_9ce4_8422_2325, |hash, record| {
             [u64::from(record.id.0), record.incarnation, u64::from(record.removed)]
                 .iter()

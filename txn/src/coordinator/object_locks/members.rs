@@ -173,7 +173,12 @@ impl Members {
         } else {
             self.stage = Stage::Unregistered;
         }
-        for (member, live) in rows.iter().filter(|(member, _)| Some(**member) != own) {
+        let others = || rows.iter().filter(|(member, _)| Some(**member) != own);
+        let known = self.others.iter().map(|(member, standing)| matches!(standing, Standing::Live(_)).then_some(*member));
+        if others().all(|(_, live)| *live) && others().map(|(member, _)| Some(*member)).eq(known) {
+            return Vec::new();
+        }
+        for (member, live) in others() {
             if *live { self.heard(*member, at) } else { self.evicted(*member, at.plus(LEASE)) }
         }
         let mut fenced = Vec::new();

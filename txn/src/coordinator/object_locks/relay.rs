@@ -18,7 +18,7 @@ use meridian_clock::thresholds::LEASE_RELAY_GROUP;
 use meridian_replication::api::{NodeId, NodeInfo};
 use meridian_storage::{Key, Version};
 use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::members::Member;
 use crate::api::Fingerprint;
@@ -29,6 +29,8 @@ use crate::digest::Digest;
 const HOLD_MAX: Duration = Duration::from_millis(300);
 /// After this time a gateway reads for itself, which leaves it a round trip between continents before its lease ends.
 const POLL_TIMEOUT: Duration = Duration::from_millis(350);
+/// Between two reads for one urgent poll. The sender's last read may be ahead of this node's clock.
+const URGENT_PAUSE: Duration = Duration::from_millis(5);
 /// For so long a gateway keeps its choice of a relay, or reads for itself after a failure.
 const CHOICE_KEPT: Duration = Duration::from_secs(3);
 
@@ -139,6 +141,7 @@ pub(super) async fn serve(gateway: &Gateway, poll: Poll) -> Option<Reply> {
     }
     let (locks, deadline) = (&gateway.object_locks, Instant::now() + HOLD_MAX);
     let wanted = if poll.is_urgent { gateway.clock.now().latest } else { Timestamp::ZERO };
+    let mut pause = Duration::ZERO;
     let read = loop {
         // Created before the test, so that it misses no renewal.
         let renewed = locks.renewed.notified();
@@ -147,6 +150,10 @@ pub(super) async fn serve(gateway: &Gateway, poll: Poll) -> Option<Reply> {
             break read?;
         }
         if poll.is_urgent {
+            if !pause.is_zero() {
+                sleep(pause).await;
+            }
+            pause = URGENT_PAUSE;
             locks.renew_now.notify_one();
         }
         let has_renewed = timeout_at(deadline, renewed).await.is_ok();
