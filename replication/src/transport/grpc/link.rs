@@ -49,8 +49,10 @@ const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
 /// The head start of each IP address of a host over its next one.
 const NEXT_ADDRESS_DELAY: Duration = Duration::from_millis(100);
 /// An HTTP/2 ping goes out this often, and must be answered this soon: a peer that stopped is noticed after their sum.
-pub(super) const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(3);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(3);
 pub(super) const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The accepting side pings only to free the streams of a peer that has died. No request waits for that.
+pub(super) const ACCEPTOR_KEEPALIVE_INTERVAL: Duration = Duration::from_secs(30);
 /// HTTP/2 flow-control windows: enough for bulk traffic over a long distance.
 pub(super) const STREAM_WINDOW: u32 = 8 << 20;
 pub(super) const CONNECTION_WINDOW: u32 = 16 << 20;

@@ -173,7 +173,7 @@ struct Blocked {
 impl Core {
     async fn serve(self: Arc<Self>, incoming: entry::Incoming) {
         let router = Server::builder()
-            .http2_keepalive_interval(Some(link::KEEPALIVE_INTERVAL))
+            .http2_keepalive_interval(Some(link::ACCEPTOR_KEEPALIVE_INTERVAL))
             .http2_keepalive_timeout(Some(link::KEEPALIVE_TIMEOUT))
             .initial_stream_window_size(link::STREAM_WINDOW)
             .initial_connection_window_size(link::CONNECTION_WINDOW)
