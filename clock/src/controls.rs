@@ -94,7 +94,7 @@ pub enum Control {
     IndexEntryOwner,
     /// Q3: a statement never writes from the image of a row that a nested statement has changed since. Off: it does.
     NestedWrites,
-    /// E1: a new row waits for the uncommitted rows that it would exclude. Off: it is compared with committed rows only.
+    /// EX1: a new row waits for the uncommitted rows that it would exclude. Off: it is compared with committed rows only.
     ExclusionClaims,
     /// One statement changes a row at most once. Off: each of its parts changes the row again.
     SingleChange,

@@ -25,7 +25,7 @@ fn change(id: i64, rng: &mut Rng) -> String {
     }
 }
 
-/// E1 of `exec/fk/exclude.rs`: whatever others do at the same time, no two bookings of a room overlap. At every level, whether the constraint is looked at at once or at the end.
+/// EX1 of `exec/fk/exclude.rs`: whatever others do at the same time, no two bookings of a room overlap. At every level, whether the constraint is looked at at once or at the end.
 #[test]
 fn a_room_is_never_booked_twice() {
     simulated(async {

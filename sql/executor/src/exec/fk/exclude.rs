@@ -10,11 +10,11 @@
 //! ```
 //! Writers note each new row. The notes are worked off at the end of the statement, or at the end of the transaction if the constraint is deferred.
 //!
-//! **(E1) Two transactions never both commit rows that exclude each other.** Before it reads a group, a transaction waits for all others that have
+//! **(EX1) Two transactions never both commit rows that exclude each other.** Before it reads a group, a transaction waits for all others that have
 //! written a row there which excludes one of its own ([`claims`]). READ COMMITTED and REPEATABLE READ then read the group as it is after their commits.
 //! SERIALIZABLE validates what it has read of the group at the commit, and so does REPEATABLE READ until all nodes check locks.
 //!
-//! **(E2) Comparing neighbours is enough**, if the only other operator is `&&` between ranges. Let A and B overlap, let A come before B in the index, and
+//! **(EX2) Comparing neighbours is enough**, if the only other operator is `&&` between ranges. Let A and B overlap, let A come before B in the index, and
 //! let C lie between them. C begins no later than B does, so C begins within A: A already overlaps its next neighbour. Rows that were there before do not
 //! overlap, so one of two overlapping neighbours is new, and each new row is compared with both of its neighbours. The same holds for `<>`: if all
 //! neighbours are equal, no two rows of the group differ. With other operators, or more of them, the whole group is read.
@@ -110,7 +110,7 @@ struct Rule<'a> {
     reader: EntryReader,
     /// Operators other than `=`, by place in the key.
     operators: Vec<(usize, FunctionRef)>,
-    /// A row's neighbours tell whether it is in the way of any other (E2).
+    /// A row's neighbours tell whether it is in the way of any other (EX2).
     neighbours: bool,
 }
 

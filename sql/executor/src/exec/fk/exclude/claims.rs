@@ -1,4 +1,4 @@
-//! How writers under an exclusion constraint find each other's uncommitted rows (E1).
+//! How writers under an exclusion constraint find each other's uncommitted rows (EX1).
 //!
 //! Writes stay at their gateway until the commit, so an uncommitted row is announced by a lock, its *claim*. The key of that lock is never written:
 //!
