@@ -303,6 +303,8 @@ thresholds! {
     LEASE_RELAY_GROUP: usize = 16, 2;
     /// The least nodes of a copyset.
     COPYSET_NODES: usize = 9, 3;
+    /// Requests of a gateway that are in flight for one counter. With one, a caller could wait a whole round trip before its own.
+    COUNT_REQUESTS_IN_FLIGHT: usize = 4, 1;
 }
 
 #[cfg(all(test, debug_assertions))]

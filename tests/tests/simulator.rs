@@ -163,6 +163,36 @@ mod controls_of_large_clusters {
         assert_needs(Mechanism::FastPathLocks, 1, Overrides { sql: true, ..Overrides::default() }, "index_builds");
     }
 
+    #[test]
+    fn combined_requests_for_numbers_keep_their_order_under_faults() {
+        let overrides = Overrides { counters: true, large_cluster: true, ..Overrides::default() };
+        all_right((1..=4).map(|seed| Plan::with(seed, overrides.clone())).collect());
+    }
+
+    /// In seeds 3 to 5, an urgent poll once made the leaseholder renew without a pause.
+    #[cfg(feature = "sql")]
+    #[test]
+    fn relays_the_overlay_and_copysets_hold_under_faults() {
+        let overrides = Overrides { sql: true, large_cluster: true, nodes: Some(7), ..Overrides::default() };
+        all_right((3..=8).map(|seed| Plan::with(seed, overrides.clone())).collect());
+    }
+
+    #[cfg(feature = "sql")]
+    #[test]
+    fn relays_the_overlay_and_copysets_lower_the_traffic() {
+        let measure = |controls: Vec<Mechanism>| {
+            let (scenarios, nodes) = (Some(vec!["scale".into()]), Some(12));
+            let report =
+                run(Plan::with(1, Overrides { sql: true, large_cluster: true, scenarios, nodes, controls, ..Overrides::default() }), false);
+            assert!(report.wrong.is_empty(), "{report}\n  replay: {}", report.plan.replay());
+            report.costs.unwrap()
+        };
+        let (with, without) = (measure(Vec::new()), measure(vec![Mechanism::LeaseRelays, Mechanism::StatusOverlay, Mechanism::Copysets]));
+        assert!(3 * with.peers <= 2 * without.peers, "{with:?}\n{without:?}");
+        assert!(4 * with.status_messages <= 3 * without.status_messages, "{with:?}\n{without:?}");
+        assert!(4 * with.lease_messages <= 3 * without.lease_messages, "{with:?}\n{without:?}");
+    }
+
     fn outage(nodes: usize, outage: Outage, ranges: usize) -> Overrides {
         Overrides { availability: true, nodes: Some(nodes), outage: Some(outage), ranges: Some(ranges), ..Overrides::default() }
     }

@@ -80,6 +80,8 @@ pub enum Mechanism {
     StatusOverlay,
     /// The replicas of a range stay within one copyset. Off: they go to any node.
     Copysets,
+    /// S2: a caller shares only a request for numbers that has not been sent. Off: it also shares the one in flight.
+    UnsentCounts,
 }
 
 impl Mechanism {
@@ -120,6 +122,7 @@ impl Mechanism {
         Mechanism::LeaseRelays,
         Mechanism::StatusOverlay,
         Mechanism::Copysets,
+        Mechanism::UnsentCounts,
     ];
 
     /// All of them.

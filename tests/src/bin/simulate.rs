@@ -34,7 +34,8 @@ simulate --seed S [--log FILTER] [--trace]
 Instead of what the seed says: --nodes N  --clients N  --keys N  --millis N  --slow SHARE  --ttl MILLIS  --faults A,B|none  --strikes 1,2|none
     --clock-error MILLIS  --narrow  --early  --counters  --wishes  --ahead  --spill  --changes  --evict  --cold
 With one long outage on 3, 5 or 9 nodes, during which clients must commit: --availability [--outage nodes|region|link|pause] [--ranges N]
-With SQL sessions instead of key-value clients: --sql [--scenarios A,B] [--level rc|rr|ser] [--low-thresholds] [--large-cluster]
+With SQL sessions instead of key-value clients: --sql [--scenarios A,B] [--level rc|rr|ser] [--low-thresholds]
+With the mechanisms of large clusters on a few nodes (debug builds): --large-cluster
 The traffic of clusters of these sizes, which must not grow with them: --scale 30,300 [--seed S] [--log FILTER]
 With a mechanism of the protocol taken out (debug builds): --without CONTROL (may be repeated)";
 
@@ -118,10 +119,8 @@ fn options() -> anyhow::Result<Option<Options>> {
     }
     let Overrides { sql, scenarios, level, low_thresholds, large_cluster, counters, wishes, ahead, changes, .. } = &options.overrides;
     anyhow::ensure!(*sql || (scenarios.is_none() && level.is_none()), "--scenarios and --level need --sql");
-    anyhow::ensure!(
-        !(*low_thresholds || *large_cluster) || *sql && cfg!(debug_assertions),
-        "--low-thresholds and --large-cluster need --sql and a debug build"
-    );
+    anyhow::ensure!(!*low_thresholds || *sql && cfg!(debug_assertions), "--low-thresholds needs --sql and a debug build");
+    anyhow::ensure!(!*large_cluster || cfg!(debug_assertions), "--large-cluster needs a debug build");
     anyhow::ensure!(
         !(*sql && (*counters || *wishes || *ahead || *changes)),
         "--counters, --wishes, --ahead and --changes are for key-value clients"

@@ -66,13 +66,19 @@ impl Counters {
         Arc::new(Counters { cluster: cluster.clone(), events: AtomicU64::new(0), taken: Mutex::default() })
     }
 
+    /// One client for each gateway, or so many that their requests are combined.
+    pub fn clients(&self) -> usize {
+        self.cluster.plan.nodes * if self.cluster.plan.overrides.large_cluster { 4 } else { 1 }
+    }
+
     /// Takes numbers at a gateway until `stop`.
-    pub async fn run(self: Arc<Self>, gateway: usize, mut stop: Watcher<bool>) {
+    pub async fn run(self: Arc<Self>, client: usize, mut stop: Watcher<bool>) {
         let plan = &self.cluster.plan;
-        let mut rng = Entropy::seeded(plan.seed).fork(&format!("counters {gateway}")).rng();
+        let gateway = client % plan.nodes;
+        let mut rng = Entropy::seeded(plan.seed).fork(&format!("counters {client}")).rng();
         let mut up = self.cluster.up(gateway);
         // One gateway sets each counter, and only while it knows what became of the last time.
-        let mut sets = gateway < COUNTERS;
+        let mut sets = client == gateway && gateway < COUNTERS;
         while !stop.get() {
             let Some(kv) = up.take() else {
                 tokio::select! { biased; _ = stop.changed() => {}, _ = up.changed() => {} }

@@ -192,7 +192,7 @@ async fn run_phases(cluster: &Arc<Cluster>) -> Result<(), String> {
     }
     let counters = Counters::new(cluster);
     if cluster.plan.counters {
-        tasks.extend((0..cluster.plan.nodes).map(|gateway| tokio::spawn(counters.clone().run(gateway, stop.watch()))));
+        tasks.extend((0..counters.clients()).map(|client| tokio::spawn(counters.clone().run(client, stop.watch()))));
     }
     let backups = || (tokio::spawn(changes::poll(cluster.clone(), stop.watch())), tokio::spawn(ingest::run(cluster.clone(), stop.watch())));
     let backups = cluster.plan.overrides.changes.then(backups);

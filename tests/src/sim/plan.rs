@@ -316,7 +316,7 @@ pub struct Overrides {
     pub scenarios: Option<Vec<String>>,
     /// They run with all thresholds lowered, in a debug build.
     pub low_thresholds: bool,
-    /// A few nodes behave as a large cluster does, in a debug build: with the overlay, lease relays, copysets and split range addressing.
+    /// A few nodes behave as a large cluster does, in a debug build: with the overlay, lease relays, copysets, split range addressing and combined requests for numbers.
     pub large_cluster: bool,
     /// The isolation level of all of them.
     pub level: Option<Level>,

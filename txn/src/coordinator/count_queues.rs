@@ -6,7 +6,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use meridian_clock::controls::Mechanism;
 use meridian_clock::sharded::Sharded;
+use meridian_clock::thresholds::COUNT_REQUESTS_IN_FLIGHT;
 use meridian_storage::Key;
 use parking_lot::Mutex;
 use rustc_hash::{FxBuildHasher, FxHashMap};
@@ -17,8 +19,6 @@ use crate::api::{Grant, KvError};
 use crate::attempt::NOBODY;
 use crate::counter::{CountRule, Numbers};
 
-/// Requests in flight for one counter. With one, a caller could wait a whole round trip before its own.
-const IN_FLIGHT_MAX: usize = 4;
 /// After this time a caller sends its own request. The others may be waiting for a lock, and the deadlock detector sees only the waits of senders.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
@@ -87,7 +87,8 @@ fn shard_of(key: &Key) -> usize {
 
 impl CountQueues {
     fn enter<'a>(&'a self, key: &'a Key, rule: &CountRule) -> QueueUse<'a> {
-        let new = || (Arc::new(Queue { rule: *rule, in_flight: Semaphore::new(IN_FLIGHT_MAX), unsent: Mutex::default() }), 0);
+        let in_flight = || Semaphore::new(COUNT_REQUESTS_IN_FLIGHT.get());
+        let new = || (Arc::new(Queue { rule: *rule, in_flight: in_flight(), unsent: Mutex::default() }), 0);
         let mut queues = self.0.lock(shard_of(key));
         let (queue, users) = queues.entry(key.clone()).or_insert_with(new);
         *users += 1;
@@ -111,11 +112,12 @@ impl CountQueues {
             permit = used.queue.in_flight.acquire() => permit,
             () = sleep_until(deadline) => return Ok(None),
         };
-        let Some(callers) = used.queue.take_callers(generation) else {
+        let Some(mut callers) = used.queue.take_callers(generation) else {
             drop(permit);
             return Ok(timeout_at(deadline, own).await.ok().and_then(Result::ok));
         };
-        let mut sent = std::pin::pin!(request(callers.len() as u64));
+        let shares_sent = Mechanism::UnsentCounts.is_off();
+        let mut sent = std::pin::pin!(request(callers.len() as u64 * if shares_sent { 8 } else { 1 }));
         let answer = timeout(WAIT_MAX, &mut sent).await;
         // A request that is stuck does not hold up later ones.
         drop(permit);
@@ -124,6 +126,10 @@ impl CountQueues {
             Err(_) => sent.await,
         };
         let Some(grant) = answer? else { return Ok(None) };
+        if shares_sent {
+            let newest = used.queue.unsent.lock().generation;
+            callers.extend(used.queue.take_callers(newest).into_iter().flatten());
+        }
         for (n, caller) in (0..grant.numbers.count).zip(callers) {
             // A single number is never given back, so it needs no taker (S5).
             _ = caller.send(Grant { numbers: Numbers { first: rule.nth(&grant.numbers, n), count: 1 }, taker: NOBODY, trips: grant.trips });

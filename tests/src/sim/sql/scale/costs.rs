@@ -23,7 +23,10 @@ pub struct Costs {
     nodes: usize,
     ranges: usize,
     /// The most nodes that one shares ranges with.
-    pub(super) peers: usize,
+    pub peers: usize,
+    /// The most messages that one idle node sends about its status, and about gateway leases.
+    pub status_messages: u64,
+    pub lease_messages: u64,
     /// Of the median node. Bytes are those sent and received.
     idle_messages: f64,
     idle_bytes: f64,
@@ -61,7 +64,10 @@ impl Costs {
 
     pub(super) fn of_idle(cluster: &Cluster, traffic: &ByNode) -> Costs {
         let messages = rates(traffic, |traffic| traffic.sent);
+        let most = |service: Service| traffic.values().filter_map(|node| Some(node.get(&service)?.sent)).max().unwrap_or(0);
         Costs {
+            status_messages: most(Service::Registry) / MEASURED.as_secs(),
+            lease_messages: most(Service::Kv) / MEASURED.as_secs(),
             nodes: cluster.plan.nodes,
             ranges: cluster.served().map_or(0, |ranges| ranges.len()),
             peers: super::peers(cluster),
