@@ -70,22 +70,23 @@ impl Model {
         Stores::new(self.nodes.iter().zip(&self.disks).map(usage).collect(), &self.nodes)
     }
 
+    /// Takes the next step for one range, if there is one.
+    fn step(&mut self, at: usize) -> bool {
+        let (stores, range, policy) = (self.stores(), &mut self.ranges[at], &Policy::default());
+        let footprint = Footprint::new(&range.descriptor.span.start, range.bytes);
+        let cluster = ClusterView { nodes: &self.nodes, stores: &stores, copysets: &self.copysets, policy, us: range.lease };
+        let action = decide(&range.descriptor, footprint, &self.wish, Some(&range.demand), cluster).action;
+        apply(action, &mut range.descriptor, &mut range.lease, &mut self.nodes)
+    }
+
     /// Takes steps until none is left.
     fn settle(&mut self) {
         for _ in 0..60 {
             let mut is_moving = false;
             for at in 0..self.ranges.len() {
-                let (stores, range) = (self.stores(), &mut self.ranges[at]);
-                let footprint = Footprint::new(&range.descriptor.span.start, range.bytes);
-                let cluster = ClusterView {
-                    nodes: &self.nodes,
-                    stores: &stores,
-                    copysets: &self.copysets,
-                    policy: &Policy::default(),
-                    us: range.lease,
-                };
-                let action = decide(&range.descriptor, footprint, &self.wish, Some(&range.demand), cluster).action;
-                is_moving |= apply(action, &mut range.descriptor, &mut range.lease, &mut self.nodes);
+                is_moving |= self.step(at);
+                // The queue rations only the first swap of a move between copysets. The others follow at once.
+                while copysets_of(self, &self.ranges[at]) > 1 && self.step(at) {}
             }
             if !is_moving {
                 return;
@@ -126,6 +127,8 @@ fn with_copysets(zones: &[u32]) -> Model {
     for (id, range) in model.ranges.iter_mut().enumerate() {
         range.descriptor.id = RangeId(id as u64);
     }
+    // No store reports its usage, so only replicas are counted.
+    model.disks.clear();
     model.copysets = Copysets::default().reassigned(&model.nodes.iter().map(|node| (node.id, &node.locality)).collect::<Vec<_>>());
     model
 }
