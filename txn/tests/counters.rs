@@ -124,8 +124,8 @@ async fn remote_gateway(seed: u64) -> (Arc<solo::Cluster>, Vec<Arc<Node>>) {
     (host, nodes)
 }
 
-/// 64 clients of the remote gateway and one of another take ten numbers each. Also returns the requests of that gateway.
-async fn take_concurrently() -> (Vec<Taken>, u64) {
+#[tokio::test(start_paused = true)]
+async fn a_gateway_combines_unsent_requests_and_keeps_their_order() {
     let (_host, nodes) = remote_gateway(5).await;
     let (events, before) = (&AtomicU64::new(0), nodes[3].remote_requests());
     let client = async |node: &Node| {
@@ -138,21 +138,9 @@ async fn take_concurrently() -> (Vec<Taken>, u64) {
         log
     };
     let log = futures::future::join_all((0..65).map(|n| client(&nodes[if n == 0 { 2 } else { 3 }]))).await.concat();
-    (log, nodes[3].remote_requests() - before)
-}
-
-#[cfg(debug_assertions)]
-#[tokio::test(start_paused = true)]
-async fn a_caller_that_shares_a_sent_request_gets_an_old_number() {
-    let _off = meridian_clock::controls::switch_off_mechanisms(&[meridian_clock::controls::Mechanism::UnsentCounts]);
-    assert!(wrong(&take_concurrently().await.0).is_some());
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_gateway_combines_unsent_requests_and_keeps_their_order() {
-    let (log, requests) = take_concurrently().await;
     assert_eq!(wrong(&log), None);
     assert_eq!(log.iter().map(|taken| taken.last).max(), Some(651), "no gap");
+    let requests = nodes[3].remote_requests() - before;
     assert!(requests < 640 / 4, "{requests}");
 }
 

@@ -137,3 +137,39 @@ impl CountQueues {
         Ok(own.try_recv().ok())
     }
 }
+
+#[cfg(all(test, debug_assertions))]
+mod tests {
+    use std::sync::atomic::{AtomicI64, Ordering};
+
+    use futures::future::{join, join_all};
+    use meridian_clock::controls::switch_off_mechanisms;
+    use tokio::time::sleep;
+
+    use super::*;
+    use crate::api::Trips;
+
+    /// While the answers to all requests in flight are delayed, another gateway takes a number. Then one more caller begins.
+    async fn a_late_caller_gets_a_later_number() -> bool {
+        let (queues, key, counter) = (CountQueues::default(), Key::from_static(b"k"), &AtomicI64::new(1));
+        let rule = CountRule { start: 1, increment: 1, min: 1, max: i64::MAX, cycle: false };
+        let request = |count: u64| async move {
+            let first = counter.fetch_add(count as i64, Ordering::Relaxed);
+            sleep(Duration::from_millis(10)).await;
+            Ok(Some(Grant { numbers: Numbers { first, count }, taker: NOBODY, trips: Trips::default() }))
+        };
+        let late = async {
+            sleep(Duration::from_millis(5)).await;
+            let of_other_gateway = counter.fetch_add(1, Ordering::Relaxed);
+            queues.next(&key, &rule, request).await.unwrap().unwrap().numbers.first > of_other_gateway
+        };
+        join(join_all((0..COUNT_REQUESTS_IN_FLIGHT.get()).map(|_| queues.next(&key, &rule, request))), late).await.1
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_caller_shares_only_an_unsent_request() {
+        assert!(a_late_caller_gets_a_later_number().await);
+        let _off = switch_off_mechanisms(&[Mechanism::UnsentCounts]);
+        assert!(!a_late_caller_gets_a_later_number().await);
+    }
+}
