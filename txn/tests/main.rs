@@ -20,5 +20,6 @@ mod protect;
 mod row_locks;
 mod session_locks;
 mod spill;
+mod stale_routes;
 mod table_locks;
 mod unused_caches;

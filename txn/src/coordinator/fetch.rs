@@ -115,14 +115,14 @@ impl Txn {
             self.enter();
         }
         let mut moved_to = Timestamp::ZERO;
-        let mut backoff: Option<Backoff> = None;
+        let (mut backoff, mut refused): (Option<Backoff>, Vec<Span>) = (None, Vec::new());
         while !wanted.is_empty() {
             let groups = self.gateway.router.group(&wanted.iter().map(|w| &w.get.key).collect::<SmallVec<[&Key; 4]>>()).await?;
+            refused.drain(..).for_each(|span| self.forget_refused(&span));
+            let mut are_first_locks = SmallVec::<[bool; 4]>::new();
             for (route, at) in &groups {
                 self.count(route);
-                if at.iter().any(|i| wanted[*i].get.lock.is_some()) {
-                    self.may_hold_locks(route);
-                }
+                are_first_locks.push(at.iter().any(|i| wanted[*i].get.lock.is_some()) && self.may_hold_locks(route));
             }
             let (past, parallel) = (self.options.as_of.is_some(), self.parallel_reads());
             let router = self.gateway.router.clone();
@@ -148,7 +148,10 @@ impl Txn {
                 .await?;
             self.count_parallel_trips(&parallel);
             let mut again: Vec<bool> = vec![false; wanted.len()];
-            for ((_, at), answer) in groups.iter().zip(answers) {
+            for (((route, at), answer), is_first_lock) in groups.iter().zip(answers).zip(are_first_locks) {
+                if is_first_lock && matches!(answer, Err(SendError::Stale)) {
+                    refused.push(route.span.clone());
+                }
                 match answer {
                     Ok(Response::Points(replies)) if replies.len() == at.len() => {
                         for (i, reply) in at.iter().zip(replies) {
@@ -569,7 +572,7 @@ impl Txn {
             return Ok((request, reply));
         }
         let whole = request.span.clone();
-        let mut backoff: Option<Backoff> = None;
+        let (mut backoff, mut refused): (Option<Backoff>, Option<Span>) = (None, None);
         loop {
             let router = self.gateway.router.clone();
             let route = match request.direction {
@@ -579,9 +582,8 @@ impl Txn {
             if let Some(part) = whole.intersect(&route.span) {
                 request.span = part;
                 self.count(&route);
-                if request.lock.is_some() {
-                    self.may_hold_locks(&route);
-                }
+                refused.take().inspect(|span| self.forget_refused(span));
+                let is_first_lock = request.lock.is_some() && self.may_hold_locks(&route);
                 let past = self.options.as_of.is_some();
                 let (sent, parallel) = (Request::Scan(request.clone()), self.parallel_reads());
                 let answer = self.guarded(pin!(async { Ok(send_read(&router, past, &route, &header, sent, &parallel).await) })).await?;
@@ -590,7 +592,8 @@ impl Txn {
                     Ok(Response::Page(reply)) => return Ok((request, reply)),
                     Ok(other) => return Err(unexpected(&other)),
                     Err(SendError::Kv(e)) => return Err(e),
-                    Err(SendError::Stale | SendError::Unknown(_) | SendError::NoAnswer(_)) => {}
+                    Err(SendError::Stale) => refused = is_first_lock.then_some(route.span),
+                    Err(SendError::Unknown(_) | SendError::NoAnswer(_)) => {}
                 }
             }
             backoff.get_or_insert_with(Backoff::new).pause_at(&router, &request.span.start, "a range does not answer").await?;

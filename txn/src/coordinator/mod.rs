@@ -416,11 +416,19 @@ impl Txn {
         }
     }
 
-    /// Remembers that locks may be held in a range.
-    fn may_hold_locks(&mut self, route: &Route) {
-        if !self.locked.iter().any(|s| s.covers(&route.span)) {
+    /// Remembers that locks may be held in a range. Returns whether that is new.
+    fn may_hold_locks(&mut self, route: &Route) -> bool {
+        let is_new = !self.locked.iter().any(|s| s.covers(&route.span));
+        if is_new {
             self.locked.push(route.span.clone());
         }
+        is_new
+    }
+
+    /// Forgets a span of [`Txn::may_hold_locks`] whose only request was refused, just before that request is routed again.
+    /// A stale span may cover thousands of ranges, and the release would visit all of them.
+    fn forget_refused(&mut self, refused: &Span) {
+        self.locked.retain(|span| span != refused);
     }
 
     fn count(&mut self, route: &Route) {
