@@ -102,3 +102,19 @@ fn many_small_files_are_merged() {
     assert!(before >= 520 && after + 50 < before, "{before} files, then {after}");
     assert!((0..520).all(|file| version(&engine, file * ROWS) == Some(1)));
 }
+
+#[test]
+fn files_that_wait_for_compaction_do_not_slow_the_log() {
+    let (dir, mut clear, mut record) = (tempfile::tempdir().unwrap(), batch(0..1, 1), Batch::new());
+    let engine = open(dir.path(), &[]);
+    rocksdb::Env::new().unwrap().set_low_priority_background_threads(0);
+    // A clear behind a put leaves a range tombstone, which keeps all files in level 0.
+    mvcc::clear(&mut clear, &Span::prefix("\x10"));
+    engine.apply(&clear).unwrap();
+    (0..30).for_each(|file| engine.ingest(&batch(file * ROWS..(file + 1) * ROWS, 1)).unwrap());
+    assert!(engine.is_backlogged());
+    record.put(meridian_storage::Space::Log, "entry", vec![0; 1 << 20]);
+    (0..3).for_each(|_| engine.append(&record).unwrap());
+    rocksdb::Env::new().unwrap().set_low_priority_background_threads(1);
+    assert!(engine.counters().contains(&("write_stall_micros", 0)));
+}

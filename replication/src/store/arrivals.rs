@@ -50,6 +50,9 @@ const ORPHANED: Duration = Duration::from_secs(1);
 
 /// An ingested file has about so many pieces.
 const PIECES_PER_FILE: u64 = 16;
+/// Before each file, a snapshot waits for lagging compactions in pauses of this length, and at most so often.
+const BACKLOG_PAUSE: Duration = Duration::from_millis(50);
+const BACKLOG_PAUSES_MAX: usize = 100;
 
 /// The snapshots on their way in, by range.
 #[derive(Debug)]
@@ -312,12 +315,24 @@ impl SnapshotReceiver {
         number: u64,
         rows: impl FnOnce() -> Result<(Space, Pairs), String>,
     ) -> Result<(), String> {
+        if number % PIECES_PER_FILE == PIECES_PER_FILE - 1 {
+            self.wait_for_compactions().await;
+        }
         let arrivals = &self.0.arrivals;
         let current = arrivals.take_in_turn(range, (from, to), Some(number)).await;
         let mut current = current.ok_or_else(|| format!("{range}: piece {number} is not expected"))?;
         let written = on_disk(|| rows().and_then(|(space, pairs)| self.write_piece(&mut current, space, pairs)));
         arrivals.put_back(range, current);
         written
+    }
+
+    async fn wait_for_compactions(&self) {
+        for _ in 0..BACKLOG_PAUSES_MAX {
+            if !self.0.engine.is_backlogged() {
+                return;
+            }
+            tokio::time::sleep(BACKLOG_PAUSE).await;
+        }
     }
 
     fn write_piece(&self, incoming: &mut Incoming, space: Space, pairs: Pairs) -> Result<(), String> {

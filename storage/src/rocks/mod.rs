@@ -126,7 +126,7 @@ const METADATA_MARGIN_BYTES: u64 = 1 << 20;
 const RESUMES_WITHIN: Duration = Duration::from_secs(5);
 /// Memtables of one family that wait for their flush in a backlog. RocksDB slows all writers at three.
 const BACKLOG_MEMTABLES: u64 = 2;
-/// Files of one family in level 0 in a backlog. RocksDB slows all writers at twenty.
+/// Files of one family in level 0 in a backlog. Each of them slows reads.
 const BACKLOG_LEVEL0_FILES: u64 = 16;
 
 /// How a store is opened.

@@ -19,6 +19,9 @@ const MEMTABLE_FILTER_BYTES_MAX: f64 = (8 << 20) as f64;
 const BASE_LEVEL_BYTES_MIN: usize = 256 << 20;
 /// Files of `Data` in level 0 that start a compaction.
 const LEVEL0_FILES: usize = 4;
+/// Files in level 0 at which RocksDB slows all writers, the log included. At twice as many it stops them.
+/// Ingestion passes RocksDB's default of 20 within seconds, so bulk writers slow down by themselves (`Engine::is_backlogged`).
+const LEVEL0_FILES_SLOWDOWN: i32 = 200;
 
 pub(super) fn database_options(options: &RocksOptions) -> Options {
     // A compaction waits for its last megabyte before it writes the next, so the log's fsync never queues behind more. The crate has no setter.
@@ -68,6 +71,8 @@ pub(super) fn family_options(space: Space, options: &RocksOptions, cache: &Cache
     family.set_write_buffer_size(memtable_bytes);
     family.set_max_bytes_for_level_base((LEVEL0_FILES * memtable_bytes).max(BASE_LEVEL_BYTES_MIN) as u64);
     family.set_max_write_buffer_number(4);
+    family.set_level_zero_slowdown_writes_trigger(LEVEL0_FILES_SLOWDOWN);
+    family.set_level_zero_stop_writes_trigger(2 * LEVEL0_FILES_SLOWDOWN);
     family.set_target_file_size_base(options.file_bytes);
     family.set_compression_type(DBCompressionType::Lz4);
     match space {

@@ -16,7 +16,7 @@ pub(crate) async fn fill(gateway: &Arc<Gateway>, since: Timestamp, entries: &[(K
     let (router, now) = (&gateway.router, snapshot(&gateway.clock));
     gateway.check_kept(since, since)?;
     let header = Header { attempt: next_attempt(gateway, now), read_ts: now };
-    let (mut left_out, mut highest, mut backoff) = (Vec::new(), Timestamp::ZERO, Backoff::new());
+    let (mut left_out, mut highest, mut backoff) = (Vec::new(), Timestamp::ZERO, None);
     let mut pending: Vec<usize> = (0..entries.len()).collect();
     loop {
         let groups = router.group(&pending.iter().map(|n| &entries[*n].0).collect::<Vec<_>>()).await?;
@@ -43,6 +43,6 @@ pub(crate) async fn fill(gateway: &Arc<Gateway>, since: Timestamp, entries: &[(K
             return Ok(left_out);
         }
         pending = again;
-        backoff.pause(router, "a range does not answer").await?;
+        backoff.get_or_insert_with(Backoff::new).pause(router, "a range does not answer").await?;
     }
 }

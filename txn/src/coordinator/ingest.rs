@@ -146,7 +146,7 @@ impl Gateway {
 
     /// Sends `rows` to all their ranges at once, until each has answered. Returns their highest timestamp, which is at least `floor`.
     async fn send_batch(self: &Arc<Self>, writer: AttemptId, floor: Timestamp, mut rows: Vec<(Key, Bytes)>) -> Result<Timestamp, KvError> {
-        let (router, mut highest, mut backoff) = (&self.router, floor, Backoff::new());
+        let (router, mut highest, mut backoff) = (&self.router, floor, None);
         loop {
             let (mut parts, mut rest) = (Vec::new(), &rows[..]);
             while let Some((first, _)) = rest.first() {
@@ -171,7 +171,8 @@ impl Gateway {
                 }
             }
             let Some((first, _)) = again.first() else { return Ok(highest) };
-            backoff.pause_at(router, first, "a range does not answer").await?;
+            // The deadline begins with the first failure, because a leaseholder may have been working on the batch until then.
+            backoff.get_or_insert_with(Backoff::new).pause_at(router, first, "a range does not answer").await?;
             rows = again;
         }
     }
