@@ -3,9 +3,12 @@
 //! The *home* of a range is the copyset of its newest voter. The other replicas follow there, as far as wishes and diversity allow. So one swap decides
 //! the move of a whole range, and a new leaseholder continues it without further state.
 
+use std::cmp::Reverse;
+
 use super::balance::Imbalance;
 use super::demand::Afar;
-use super::{Action, Decision, View, Why, fullness, without};
+use super::fit::Misfit;
+use super::{Action, Candidate, Decision, View, Why, fullness, pair_worth, without};
 use crate::api::{NodeId, RangeDescriptor, ReplicaRole};
 use crate::copysets::Copysets;
 use crate::node_status::Health;
@@ -29,6 +32,21 @@ impl View<'_> {
     /// Whether a node lies outside the home of the range.
     pub(super) fn is_away(&self, node: NodeId) -> bool {
         self.home.is_some() && self.copysets.of(node) != self.home
+    }
+
+    /// The nodes of the home and those with a non-voting replica. A range without a home has none.
+    pub(super) fn home_candidates(&self) -> impl Iterator<Item = &Candidate> {
+        let home = self.home.and_then(|home| self.copysets.sets().get(home));
+        home.into_iter().flat_map(|nodes| nodes.iter().chain(&self.silent)).filter_map(|node| self.status(*node))
+    }
+
+    /// The best fit, and then the most diversity, that a new voter beside `others` has in any locality.
+    pub(super) fn best_rank_anywhere(&self, others: &[NodeId]) -> Option<(Reverse<Misfit>, u64)> {
+        let rank = |node: &NodeId| {
+            let worth = others.iter().map(|other| pair_worth(self.place(*node), self.place(*other))).sum();
+            (Reverse(self.misfit(&[others, &[*node]].concat(), &self.silent)), worth)
+        };
+        self.localities.iter().map(rank).max()
     }
 
     /// Whether this swap brings a replica home.

@@ -21,6 +21,7 @@ pub(crate) mod fit;
 mod system;
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use self::balance::{Footprint, Imbalance, Stores};
 pub use self::decommission::can_spare;
@@ -135,6 +136,7 @@ struct View<'a> {
     nodes: &'a [Candidate],
     stores: &'a Stores,
     copysets: &'a Copysets,
+    localities: &'a [NodeId],
     /// The copyset that the range belongs to.
     home: Option<usize>,
     footprint: Footprint,
@@ -151,6 +153,8 @@ pub(crate) struct ClusterView<'a> {
     pub nodes: &'a [Candidate],
     pub stores: &'a Stores,
     pub copysets: &'a Copysets,
+    /// From [`one_per_locality`]. Without them, each decision looks at all nodes.
+    pub localities: &'a [NodeId],
     pub policy: &'a Policy,
     pub us: NodeId,
 }
@@ -180,7 +184,7 @@ pub fn next_action(
     us: NodeId,
     demand: Option<&Demand>,
 ) -> Action {
-    let cluster = ClusterView { nodes, stores: &Stores::default(), copysets: &Copysets::default(), policy, us };
+    let cluster = ClusterView { nodes, stores: &Stores::default(), copysets: &Copysets::default(), localities: &[], policy, us };
     decide(range, Footprint::default(), wish, demand, cluster).action
 }
 
@@ -192,7 +196,7 @@ pub(crate) fn decide(
     demand: Option<&Demand>,
     cluster: ClusterView<'_>,
 ) -> Decision {
-    let ClusterView { nodes, stores, copysets, policy, us } = cluster;
+    let ClusterView { nodes, stores, copysets, localities, policy, us } = cluster;
     if range.replicas.iter().any(|replica| !replica.role.stands()) {
         return Action::Finish.into();
     }
@@ -200,7 +204,7 @@ pub(crate) fn decide(
         |role: ReplicaRole| range.replicas.iter().filter(|replica| replica.role == role).map(|replica| replica.node).collect::<Vec<_>>();
     let (voters, silent) = (of(ReplicaRole::Voter), of(ReplicaRole::NonVoter));
     let (wanted, home) = (Wanted::new(policy, wish), copyset_moves::home_of(range, copysets));
-    let view = View { policy, wanted, nodes, stores, copysets, home, footprint, us, demand, voters, silent };
+    let view = View { policy, wanted, nodes, stores, copysets, localities, home, footprint, us, demand, voters, silent };
     let live = view.voters.iter().filter(|node| view.health(**node) == Health::Live).count();
     if live * 2 <= view.voters.len() {
         // Without a quorum no change can be made, whatever is wrong.
@@ -231,7 +235,8 @@ fn ideal(nodes: &[Candidate], policy: &Policy, wish: &SpanConfig) -> (usize, usi
     let wanted = Wanted::new(policy, wish);
     let (stores, copysets, footprint, voters, silent) =
         (&Stores::default(), &Copysets::default(), Footprint::default(), Vec::new(), Vec::new());
-    let mut view = View { policy, wanted, nodes, stores, copysets, home: None, footprint, us: NodeId(0), demand: None, voters, silent };
+    let (localities, home, us, demand) = (&[], None, NodeId(0), None);
+    let mut view = View { policy, wanted, nodes, stores, copysets, localities, home, footprint, us, demand, voters, silent };
     let possible = nodes.iter().filter(|candidate| view.takes_replicas(candidate)).count();
     while view.voters.len() < attainable(wanted.voters(), possible)
         && let Some(node) = view.best_addition(&view.voters)
@@ -244,6 +249,12 @@ fn ideal(nodes: &[Candidate], policy: &Policy, wish: &SpanConfig) -> (usize, usi
         view.silent.push(node);
     }
     (view.voters.len(), view.silent.len(), view.misfit(&view.voters, &view.silent))
+}
+
+/// One live node of each locality.
+pub(crate) fn one_per_locality(nodes: &[Candidate]) -> Vec<NodeId> {
+    let live = nodes.iter().filter(|node| node.health == Health::Live);
+    live.map(|node| (&node.locality.0, node.id)).collect::<BTreeMap<_, _>>().into_values().collect()
 }
 
 /// Replicas on a node, and what it has to do beside them.
@@ -350,11 +361,17 @@ impl View<'_> {
     }
 
     fn best_voter(&self, others: &[NodeId], admits: impl Fn(NodeId) -> bool) -> Option<NodeId> {
-        let free = self.nodes.iter().filter(|c| self.takes_replicas(c) && admits(c.id)).map(|c| c.id);
-        free.max_by_key(|node| {
-            let (fit, worth) = (Reverse(self.misfit_with(others, *node)), self.worth(*node, others));
-            (fit, worth, self.silent.contains(node), Reverse(self.crowding(*node)))
-        })
+        let rank = |node: NodeId| (Reverse(self.misfit_with(others, node)), self.worth(node, others));
+        let best_of = |candidates: &mut dyn Iterator<Item = &Candidate>| {
+            let free = candidates.filter(|c| self.takes_replicas(c) && admits(c.id)).map(|c| c.id);
+            free.max_by_key(|node| (rank(*node), self.silent.contains(node), Reverse(self.crowding(*node))))
+        };
+        // A large cluster mostly has the best node at home, so that a decision need not look at all nodes.
+        let is_unbeaten = |node: &NodeId| {
+            let has_priority = self.silent.contains(node) || self.stores.has_spare_room(*node, self.footprint);
+            has_priority && self.best_rank_anywhere(others).is_some_and(|best| rank(*node) >= best)
+        };
+        best_of(&mut self.home_candidates()).filter(is_unbeaten).or_else(|| best_of(&mut self.nodes.iter()))
     }
 
     /// The best node for one more replica that does not vote.
@@ -377,7 +394,7 @@ impl View<'_> {
     }
 
     fn add(&self) -> Option<Action> {
-        let possible = self.nodes.iter().filter(|candidate| self.takes_replicas(candidate)).count();
+        let possible = self.nodes.iter().filter(|candidate| self.takes_replicas(candidate)).take(self.wanted.voters()).count();
         let short = self.voters.len() < attainable(self.wanted.voters(), possible);
         if short { self.best_addition(&self.voters).map(Action::Add) } else { None }
     }
@@ -588,7 +605,12 @@ impl View<'_> {
             return None;
         }
         let free = self.nodes.iter().filter(|c| self.takes_replicas(c) && !self.voters.contains(&c.id)).map(|c| c.id);
-        let near = |node: &NodeId| self.voters.iter().all(|voter| self.afar(*node).worth_a_copy(self.afar(*voter)));
+        let of_voters: Vec<Afar> = self.voters.iter().map(|voter| self.afar(*voter)).collect();
+        let near = |node: &NodeId| of_voters.iter().all(|voter| self.afar(*node).worth_a_copy(*voter));
+        // No node is nearer to the load than the nearest of its gateways.
+        if !self.demand?.0.keys().any(near) {
+            return None;
+        }
         let add = free
             .filter(|node| self.stores.has_spare_room(*node, self.footprint))
             .filter(near)

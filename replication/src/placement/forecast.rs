@@ -13,12 +13,20 @@ pub(super) struct Forecast {
     pub nodes: Vec<Candidate>,
     pub stores: Stores,
     pub copysets: Arc<Copysets>,
+    pub localities: Vec<NodeId>,
     pub us: NodeId,
 }
 
 impl Forecast {
     pub fn view<'a>(&'a self, policy: &'a Policy) -> ClusterView<'a> {
-        ClusterView { nodes: &self.nodes, stores: &self.stores, copysets: &self.copysets, policy, us: self.us }
+        ClusterView {
+            nodes: &self.nodes,
+            stores: &self.stores,
+            copysets: &self.copysets,
+            localities: &self.localities,
+            policy,
+            us: self.us,
+        }
     }
 
     /// The nodes of this one's copyset, or all: those that act on the same imbalances.

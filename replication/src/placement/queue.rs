@@ -39,7 +39,7 @@ use super::steps::{Planned, Running, Step};
 use crate::addressing::may_split_at;
 use crate::allocator::balance::{Footprint, Stores};
 use crate::allocator::demand::{Demand, Workload};
-use crate::allocator::{Action, Candidate, Policy, Why, decide, system_voters};
+use crate::allocator::{Action, Candidate, Policy, Why, decide, one_per_locality, system_voters};
 use crate::api::{AdminError, NodeId, RangeAdmin, RangeDescriptor, RangeId, SystemError};
 use crate::load_pattern::{LoadPattern, SPLIT_REQUESTS};
 use crate::registry::{Duty, Health, NodeLoad, Registry};
@@ -296,7 +296,7 @@ impl ReplicateQueue {
         self.registry.set_load(NodeLoad { replicas: self.admin.replica_count(), leases: ranges.len() as u64 }, requests);
         let nodes = self.registry.placement_statuses();
         let (stores, copysets) = (Stores::new(self.registry.exchange_usage(usage), &nodes), self.registry.copysets());
-        (asked, Forecast { nodes, stores, copysets, us: self.us })
+        (asked, Forecast { localities: one_per_locality(&nodes), nodes, stores, copysets, us: self.us })
     }
 
     /// The steps of this pass, the most urgent first; and whether nothing is wanted at all, now or when a pause is over.

@@ -3,7 +3,7 @@
 //! Each node sends heartbeats to a few neighbours only. Its [`Status`] has its load and the neighbours that it hears, and gets a new version only when one
 //! of them changes. A heartbeat carries the statuses that its receiver lacks, so every change reaches every node, and an idle cluster sends none.
 //!
-//! As in link-state routing, a node counts as live while a chain of nodes that hear each other leads to it. So nobody has to report the loss of a whole zone.
+//! As in link-state routing, a node counts as live while a chain of nodes that hear each other leads to it. So no node has to report the loss of a whole zone.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -59,7 +59,7 @@ pub(super) enum Reason {
     Chosen,
     /// The receiver has chosen the sender.
     Answer,
-    /// The two are no neighbours. The sender has just started, or the receiver still expects heartbeats from everybody.
+    /// The two are no neighbours. The sender has just started, or the receiver still expects heartbeats from every node.
     Announcement,
 }
 

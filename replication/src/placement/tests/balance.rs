@@ -9,7 +9,7 @@ use proptest::prelude::*;
 use super::{apply, candidate, range_of};
 use crate::allocator::balance::{Footprint, Stores};
 use crate::allocator::demand::Demand;
-use crate::allocator::{Candidate, ClusterView, Policy, decide, system_voters};
+use crate::allocator::{Candidate, ClusterView, Policy, decide, one_per_locality, system_voters};
 use crate::api::{Locality, NodeId, RangeDescriptor, RangeId};
 use crate::copysets::Copysets;
 use crate::registry::{Duty, Health};
@@ -74,8 +74,13 @@ impl Model {
     fn step(&mut self, at: usize) -> bool {
         let (stores, range, policy) = (self.stores(), &mut self.ranges[at], &Policy::default());
         let footprint = Footprint::new(&range.descriptor.span.start, range.bytes);
-        let cluster = ClusterView { nodes: &self.nodes, stores: &stores, copysets: &self.copysets, policy, us: range.lease };
-        let action = decide(&range.descriptor, footprint, &self.wish, Some(&range.demand), cluster).action;
+        let decide_with = |localities: &[NodeId]| {
+            let cluster =
+                ClusterView { nodes: &self.nodes, stores: &stores, copysets: &self.copysets, localities, policy, us: range.lease };
+            decide(&range.descriptor, footprint, &self.wish, Some(&range.demand), cluster).action
+        };
+        let action = decide_with(&one_per_locality(&self.nodes));
+        assert!(self.copysets.sets().is_empty() || action == decide_with(&[]), "a search of all nodes decides otherwise");
         apply(action, &mut range.descriptor, &mut range.lease, &mut self.nodes)
     }
 

@@ -1,7 +1,8 @@
 //! Finds a node that reaches an unreached one, and sends requests through it.
 //!
-//! A search runs when a node stops answering, and again while somebody needs that node. A node that is down has no relay.
+//! A search runs when a node stops answering, and again while a request needs that node. A node that is down has no relay.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -55,13 +56,13 @@ impl Links {
         // Different senders begin with different nodes.
         let first = self.node.0 as usize % usable.len().max(1);
         usable.rotate_left(first);
-        let mut ranked: Vec<(usize, bool, NodeId)> = Vec::new();
-        for (at, candidate) in usable.iter().enumerate() {
+        let (mut ranked, mut by_region) = (Vec::new(), BTreeMap::<Option<&str>, usize>::new());
+        for candidate in usable {
             let region = candidate.locality.tier("region");
-            let earlier = usable[..at].iter().filter(|other| other.locality.tier("region") == region).count();
-            ranked.push((earlier, ends.contains(&region), candidate.id));
+            let position = *by_region.entry(region).and_modify(|position| *position += 1).or_default();
+            ranked.push((position, ends.contains(&region), candidate.id));
         }
-        ranked.sort_by_key(|(earlier, is_at_an_end, _)| (*earlier, *is_at_an_end));
+        ranked.sort_by_key(|(position, is_at_an_end, _)| (*position, *is_at_an_end));
         ranked.into_iter().take(CANDIDATES_MAX).map(|(_, _, id)| id).collect()
     }
 

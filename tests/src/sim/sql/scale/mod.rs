@@ -124,7 +124,7 @@ async fn traffic(cluster: &Cluster) -> costs::ByNode {
 async fn lose_zone(cluster: &Arc<Cluster>, clients: &Clients, rng: &mut Rng) -> Result<(), String> {
     let catalog = meridian_sql::catalog::keys::table_prefix(0);
     let holder = (0..cluster.plan.nodes).find(|index| cluster.process(*index).is_some_and(|process| process.kv.has_lease_of(&catalog)));
-    let zone = cluster.machines[holder.ok_or("nobody serves the catalog")?].locality.clone();
+    let zone = cluster.machines[holder.ok_or("the catalog has no leaseholder")?].locality.clone();
     let (lost, left): (Vec<usize>, Vec<usize>) = (0..cluster.plan.nodes).partition(|index| cluster.machines[*index].locality == zone);
     lost.iter().for_each(|index| _ = cluster.crash(*index, rng));
     recover(cluster, clients).await?;
