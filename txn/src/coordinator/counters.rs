@@ -6,9 +6,9 @@ use meridian_storage::Key;
 use meridian_storage::mvcc::AttemptId;
 
 use super::{Gateway, next_attempt, snapshot};
-use crate::api::{Grant, KvError, SessionId, Standing};
+use crate::api::{Grant, KvError, SessionId, Standing, Trips};
 use crate::counter::CountRule;
-use crate::request::{Header, Request, Response};
+use crate::request::{Counted, Header, Request, Response};
 use crate::router::unexpected;
 
 /// Tries of a request that was sent away from a queue.
@@ -16,6 +16,20 @@ const TRIES_MAX: u32 = 100;
 
 /// The next numbers of a counter; `None`: it is at its end.
 pub(crate) async fn count(
+    gateway: &Arc<Gateway>,
+    session: SessionId,
+    key: &Key,
+    rule: &CountRule,
+    wanted: u64,
+) -> Result<Option<Grant>, KvError> {
+    let (header, request) = (new_header(gateway), Request::Count { key: key.clone(), rule: *rule, wanted });
+    match gateway.router.count_here(key, &header, &request) {
+        Some(counted) => Ok(grant(gateway, header.attempt, counted, Trips::default()).await),
+        None => Box::pin(count_by_request(gateway, session, key, rule, wanted)).await,
+    }
+}
+
+async fn count_by_request(
     gateway: &Arc<Gateway>,
     session: SessionId,
     key: &Key,
@@ -42,8 +56,18 @@ async fn request_numbers(
     let (taker, response) = ask(gateway, session, key, Request::Count { key: key.clone(), rule: *rule, wanted }).await?;
     let trips = gateway.router.distance_of(key);
     let Response::Counted(counted) = response else { return Err(unexpected(&response)) };
+    Ok(grant(gateway, taker, counted, trips).await)
+}
+
+/// T3: waits until the state of the counter is past.
+async fn grant(gateway: &Gateway, taker: AttemptId, counted: Counted, trips: Trips) -> Option<Grant> {
     gateway.wait_past(counted.seen).await;
-    Ok(counted.numbers.map(|numbers| Grant { numbers, taker, trips }))
+    counted.numbers.map(|numbers| Grant { numbers, taker, trips })
+}
+
+fn new_header(gateway: &Arc<Gateway>) -> Header {
+    let now = snapshot(&gateway.clock);
+    Header { attempt: next_attempt(gateway, now), read_ts: now }
 }
 
 /// Gives the last `unused` numbers of a grant back. Whether that comes in time nobody needs to know.
@@ -67,8 +91,7 @@ pub(crate) async fn standing(gateway: &Arc<Gateway>, session: SessionId, key: &K
 async fn ask(gateway: &Arc<Gateway>, session: SessionId, key: &Key, request: Request) -> Result<(AttemptId, Response), KvError> {
     let (router, mut tries) = (&gateway.router, 0);
     loop {
-        let now = snapshot(&gateway.clock);
-        let header = Header { attempt: next_attempt(gateway, now), read_ts: now };
+        let header = new_header(gateway);
         let live = router.registry.enter(header.attempt, session);
         let _entered = Entered { gateway, attempt: header.attempt };
         let answer = tokio::select! {

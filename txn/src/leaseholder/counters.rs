@@ -49,7 +49,7 @@ use super::write::{Evaluated, Outcome};
 use crate::api::{LockWait, Locking};
 use crate::attempt::NOBODY;
 use crate::counter::{CountRule, CountState};
-use crate::request::{Counted, Header, LANDING_LOCK, Response, Standing, VersionId};
+use crate::request::{Counted, Header, LANDING_LOCK, Request, Response, Standing, VersionId};
 
 /// Numbers that a row covers beyond those asked for, at least: PostgreSQL logs as many ahead.
 const AHEAD_MIN: u64 = 32;
@@ -314,14 +314,7 @@ impl Leaseholders {
         rule: &CountRule,
         wanted: u64,
     ) -> Result<Outcome, Blocked> {
-        let taken = self.in_memory(state, header, key, |counters| {
-            let counted = counters.take(key, rule, wanted, header.attempt)?;
-            Some((counted, counters.runs_low(key)))
-        })?;
-        if let Some((counted, low)) = taken {
-            if low {
-                self.extend_counter(state, key);
-            }
+        if let Some(counted) = self.count_in_memory(state, header, key, rule, wanted)? {
             return Ok(Outcome::Answer(Response::Counted(counted)));
         }
         let latched = self.latch_counter(state, header, key, LANDING_LOCK.wait)?;
@@ -365,6 +358,32 @@ impl Leaseholders {
         let after = After { counters: vec![(key.clone(), Says::Covers(Box::new(counter)))], ..After::default() };
         let response = Response::Counted(Counted { numbers: Some(numbers), seen });
         Ok(Outcome::Propose(Box::new(Evaluated { lease, latches, batch, after, response })))
+    }
+
+    /// Answers a [`Request::Count`] if memory covers its numbers and nothing is in its way.
+    pub(crate) fn count_without_waiting(&self, state: &Arc<RangeState>, header: &Header, request: &Request) -> Option<Counted> {
+        let Request::Count { key, rule, wanted } = request else { return None };
+        let counted = self.count_in_memory(state, header, key, rule, *wanted).ok()??;
+        state.note_request(self.client_node(header.attempt), request);
+        Some(counted)
+    }
+
+    fn count_in_memory(
+        &self,
+        state: &Arc<RangeState>,
+        header: &Header,
+        key: &Key,
+        rule: &CountRule,
+        wanted: u64,
+    ) -> Result<Option<Counted>, Blocked> {
+        let taken = self.in_memory(state, header, key, |counters| {
+            let counted = counters.take(key, rule, wanted, header.attempt)?;
+            Some((counted, counters.runs_low(key)))
+        })?;
+        if matches!(taken, Some((_, true))) {
+            self.extend_counter(state, key);
+        }
+        Ok(taken.map(|(counted, _)| counted))
     }
 
     /// Where a counter stands.

@@ -386,11 +386,7 @@ impl Leaseholders {
         if self.host.get().is_none() {
             return Err(KvError::Unavailable("the node is starting".into()).into());
         }
-        if state.replica.asked_by(self.client_node(header.attempt))
-            && let Some(touched) = touched::touched(request)
-        {
-            state.replica.asked_for(touched);
-        }
+        state.note_request(self.client_node(header.attempt), request);
         match request {
             Request::Get { gets } => self.get(state, header, gets).await.map(Response::Points),
             Request::Scan(scan) => self.scan(state, header, scan).await.map(Response::Page),
@@ -427,8 +423,8 @@ impl Leaseholders {
             Request::Export(export) => Box::pin(self.export(state, header, export)).await,
             Request::PollCommits { span, after } => Box::pin(self.poll_commits(state, header, span, *after)).await,
             Request::ReadPieces { pieces } => Box::pin(self.read_pieces(state, header, pieces)).await,
-            Request::Split { key } => self.split(state, key).await,
-            Request::Clear { span, horizon } => self.clear(state, header, span, *horizon).await,
+            Request::Split { key } => Box::pin(self.split(state, key)).await,
+            Request::Clear { span, horizon } => Box::pin(self.clear(state, header, span, *horizon)).await,
             Request::Learn { target, fate, key } => {
                 state.admit(&state.lock(), key).map_err(refusal)?;
                 self.learn_fate(*target, fate);

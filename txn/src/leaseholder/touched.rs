@@ -23,6 +23,15 @@ impl Leaseholders {
 }
 
 impl RangeState {
+    /// Counts a request of a client at `gateway` towards the load of this range.
+    pub(super) fn note_request(&self, gateway: NodeId, request: &Request) {
+        if self.replica.asked_by(gateway)
+            && let Some(touched) = touched(request)
+        {
+            self.replica.asked_for(touched);
+        }
+    }
+
     /// A transaction of this node, whose client is at `gateway`, has read one row here, or a few from there on, without a request.
     pub fn asked_at(&self, gateway: NodeId, key: &Key) {
         if self.replica.asked_by(gateway) {

@@ -57,7 +57,7 @@ use tokio::time::{Instant, sleep};
 use crate::api::{CallHandler, KvError, Trips};
 use crate::attempt::{self, NOBODY};
 use crate::leaseholder::{Leaseholders, RangeState, span_of};
-use crate::request::{Batch, Envelope, Header, NodeMessage, Refusal, Request, Response};
+use crate::request::{Batch, Counted, Envelope, Header, NodeMessage, Refusal, Request, Response};
 use cache::RangeCache;
 use links::Links;
 use near::Reminder;
@@ -559,6 +559,14 @@ impl Router {
                 }
             }
         }
+    }
+
+    /// Answers a [`Request::Count`] about `key` at once, if this node serves it and has the numbers in memory.
+    pub(crate) fn count_here(&self, key: &Key, header: &Header, request: &Request) -> Option<Counted> {
+        let state = self.leaseholders.serving(key)?;
+        let counted = self.leaseholders.count_without_waiting(&state, header, request)?;
+        drop(spans::execute(state.id, request));
+        Some(counted)
     }
 
     /// Sends requests about many keys, one per range and round, in parallel, until all are answered.

@@ -162,11 +162,18 @@ pub async fn call(function: &'static FunctionDef, args: &[Datum], cx: &mut ExecC
         let (catalog, relation) = cx.for_privileges(&cx.relation(oid)?);
         sequence::check(function, &relation, &catalog, &cx.session, &mut cx.sequences.allowed)?;
         if matches!(function.name, "nextval" | "setval") && !cx.functions.try_lock_sequence(oid) {
-            cx.cancel.clone().run(cx.functions.lock_sequence(oid)).await??;
+            Box::pin(cx.cancel.clone().run(cx.functions.lock_sequence(oid))).await??;
         }
     }
     match (function.name, args) {
         ("nextval", [Datum::Oid(oid)]) => nextval(*oid, cx).await.map(Datum::Int8),
+        // Boxed, because every insert with a serial key copies this future.
+        _ => Box::pin(call_other(function, args, cx)).await,
+    }
+}
+
+async fn call_other(function: &'static FunctionDef, args: &[Datum], cx: &mut ExecContext<'_>) -> Result<Datum> {
+    match (function.name, args) {
         ("currval", [Datum::Oid(oid)]) => {
             let relation = cx.relation(*oid)?;
             cx.sequences.current.get(oid).copied().map(Datum::Int8).ok_or_else(|| {
@@ -285,7 +292,7 @@ async fn nextval(oid: Oid, cx: &mut ExecContext<'_>) -> Result<i64> {
     check_writable("nextval", &relation, cx)?;
     let (key, rule) = counter_of(&relation, cx)?;
     if let Some(own) = cx.txn.own_write(&key) {
-        let value = nextval_of_own(&relation, sequence, (key, rule), own, cx).await?;
+        let value = Box::pin(nextval_of_own(&relation, sequence, (key, rule), own, cx)).await?;
         cx.sequences.gave(oid, value);
         return Ok(value);
     }
@@ -338,12 +345,12 @@ async fn take(
         (grant.numbers, Some(grant))
     } else {
         let mut taken = None;
-        change(key, cx, &mut |stored| {
+        Box::pin(change(key, cx, &mut |stored| {
             let state = stored.unwrap_or_else(|| CountState::fresh(&rule));
             let numbers = rule.numbers(state, cache).ok_or_else(|| at_its_end(relation, sequence))?;
             taken = Some(numbers);
             Ok(vec![(key.clone(), rule.after(&numbers))])
-        })
+        }))
         .await?;
         (taken.ok_or_else(|| SqlError::internal("a sequence was advanced by nothing"))?, None)
     };
