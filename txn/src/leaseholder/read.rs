@@ -266,7 +266,7 @@ impl Leaseholders {
             if let Ok(newest) = &known {
                 inner.locks.note(key, header.attempt, newest.as_ref().map(|v| (v.ts, v.writer)));
             }
-            (inner.tscache.floor(key, header.attempt).max(least_hint(&inner)), known)
+            (inner.tscache.floor_from(key, header.attempt, least_hint(&inner)), known)
         };
         let ticket = match known {
             Ok(newest) => return Ok(locked_reply(newest, floor)),
@@ -361,7 +361,7 @@ impl Leaseholders {
                 if let Ok(newest) = &known {
                     inner.locks.note(key, attempt, newest.as_ref().map(|v| (v.ts, v.writer)));
                 }
-                let floor = inner.tscache.floor(key, attempt).max(least_hint(inner));
+                let floor = inner.tscache.floor_from(key, attempt, least_hint(inner));
                 looks.push(LockedPoint { key, floor, known, settled: true });
             }
         }

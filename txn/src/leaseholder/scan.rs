@@ -378,7 +378,7 @@ impl Leaseholders {
                         take_lock(inner, &row.key, header.attempt, lock)?;
                         newest.into_iter().for_each(|newest| inner.locks.note(&row.key, header.attempt, newest));
                     }
-                    hint = hint.max(inner.tscache.floor(&row.key, header.attempt)).max(row.version.0.next());
+                    hint = inner.tscache.floor_from(&row.key, header.attempt, hint.max(row.version.0.next()));
                 }
             }
             if scan.snapshot && some.iter().any(|row| is_newer(self.reader(), &row.key, header.read_ts, &mut stopped)) {

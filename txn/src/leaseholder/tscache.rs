@@ -18,7 +18,7 @@ use meridian_clock::controls::{self, Control, Mechanism};
 use meridian_storage::key::INDEX_PREFIX_BYTES;
 use meridian_storage::mvcc::AttemptId;
 use meridian_storage::{Key, Span};
-use rustc_hash::{FxHashMap, FxHashSet};
+use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 
 use super::tscache_budget::{Charge, MarkBudget};
@@ -64,10 +64,10 @@ struct Generation {
     points: FxHashMap<Key, Mark>,
     /// A step function: the mark of a boundary holds up to the next one.
     steps: BTreeMap<Key, Mark>,
-    /// The indexes in which `steps` has a span. Most written keys are in others, and need no search there.
-    scanned: FxHashSet<[u8; INDEX_PREFIX_BYTES]>,
-    /// It has a span that is not within one index.
-    has_wide_span: bool,
+    /// The highest timestamp of the spans in each index. Most writes lie above it, and need no search in `steps`.
+    scanned: FxHashMap<[u8; INDEX_PREFIX_BYTES], Timestamp>,
+    /// The same for spans that are not within one index.
+    scanned_widely: Timestamp,
     highest: Timestamp,
     /// Its memory, approximately.
     bytes: usize,
@@ -79,10 +79,11 @@ impl Generation {
     }
 
     fn raise_span(&mut self, span: &Span, mark: Mark) {
-        match span.start.first_chunk().filter(|index| span.end.starts_with(*index)) {
-            Some(index) => _ = self.scanned.insert(*index),
-            None => self.has_wide_span = true,
-        }
+        let scanned = match span.start.first_chunk().filter(|index| span.end.starts_with(*index)) {
+            Some(index) => self.scanned.entry(*index).or_default(),
+            None => &mut self.scanned_widely,
+        };
+        *scanned = mark.ts.max(*scanned);
         let (first, last) = (self.step_at(&span.start), self.step_at(&span.end));
         let (steps, step_bytes) = (self.steps.len(), MARK_BYTES + span.start.len().max(span.end.len()));
         self.steps.entry(span.end.clone()).or_insert(last);
@@ -121,11 +122,15 @@ impl Generation {
         steps.max(points).max(self.step_at(&span.start).floor(attempt))
     }
 
-    fn floor(&self, key: &[u8], attempt: AttemptId) -> Timestamp {
-        let point = self.points.get(key).map_or(Timestamp::ZERO, |m| m.floor(attempt));
-        let may_be_scanned =
-            self.has_wide_span || key.first_chunk().is_some_and(|index: &[u8; INDEX_PREFIX_BYTES]| self.scanned.contains(index));
-        if may_be_scanned { point.max(self.step_at(key).floor(attempt)) } else { point }
+    /// The floor of `key`, or `least` if that is higher.
+    fn floor(&self, key: &[u8], attempt: AttemptId, least: Timestamp) -> Timestamp {
+        if self.highest < least {
+            return least;
+        }
+        let least = self.points.get(key).map_or(least, |m| least.max(m.floor(attempt)));
+        let of_index = key.first_chunk().and_then(|index: &[u8; INDEX_PREFIX_BYTES]| self.scanned.get(index));
+        let scanned = of_index.map_or(self.scanned_widely, |ts| self.scanned_widely.max(*ts));
+        if scanned < least { least } else { least.max(self.step_at(key).floor(attempt)) }
     }
 }
 
@@ -184,8 +189,13 @@ impl TimestampCache {
 
     /// The least timestamp at which `attempt` may write `key` as far as reads go.
     pub fn floor(&self, key: &[u8], attempt: AttemptId) -> Timestamp {
-        let low = if self.low == Timestamp::ZERO { Timestamp::ZERO } else { self.low.next() };
-        low.max(self.young.floor(key, attempt)).max(self.old.floor(key, attempt))
+        self.floor_from(key, attempt, Timestamp::ZERO)
+    }
+
+    /// The higher one of [`Self::floor`] and `least`. Marks below `least` are not searched.
+    pub fn floor_from(&self, key: &[u8], attempt: AttemptId, least: Timestamp) -> Timestamp {
+        let least = if self.low == Timestamp::ZERO { least } else { least.max(self.low.next()) };
+        self.old.floor(key, attempt, self.young.floor(key, attempt, least))
     }
 
     /// The least timestamp at which `attempt` may write anywhere in `span` as far as reads go.
@@ -321,6 +331,9 @@ mod tests {
                     }
                     let got = cache.floor(&[k], AttemptId(a.into())).as_raw();
                     prop_assert!(got >= want, "key {} attempt {}: {} below {}", k, a, got, want);
+                    for least in 0..got + 2 {
+                        prop_assert_eq!(cache.floor_from(&[k], AttemptId(a.into()), Timestamp::from_raw(least)).as_raw(), got.max(least));
+                    }
                     if forgot < 2 {
                         prop_assert_eq!(got, want, "key {} attempt {}", k, a);
                     }
@@ -328,6 +341,16 @@ mod tests {
             }
         }
 
+    }
+
+    #[test]
+    fn a_span_within_an_index_raises_the_floor_of_its_keys() {
+        let key = |index: u8, row: u8| [&[index; INDEX_PREFIX_BYTES][..], &[row]].concat();
+        let (mut cache, at) = (TimestampCache::new(Timestamp::ZERO), Timestamp::from_raw);
+        cache.raise_span(&Span::new(key(1, 1), key(1, 5)), at(9), AttemptId(1));
+        cache.raise_span(&Span::new(key(1, 5), key(1, 7)), at(4), AttemptId(1));
+        let floor = |key: Vec<u8>, least| cache.floor_from(&key, AttemptId(2), at(least)).as_raw();
+        assert_eq!([floor(key(1, 2), 9), floor(key(1, 2), 11), floor(key(1, 6), 4), floor(key(2, 2), 3)], [10, 11, 5, 3]);
     }
 
     #[test]

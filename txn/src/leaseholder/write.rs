@@ -423,7 +423,7 @@ impl Leaseholders {
             writes.iter().map(|w| inner.locks.take_noted(&w.key, attempt).or_else(|| inner.cache.newest(&w.key))).collect()
         };
         for write in writes {
-            floor = floor.max(inner.tscache.floor(&write.key, attempt));
+            floor = inner.tscache.floor_from(&write.key, attempt, floor);
         }
         let mut latches = state.latch(&mut inner, self.next_id(), spec)?;
         // In the same step in which `closed` was looked at: it stays below the floor until this is in the log.
