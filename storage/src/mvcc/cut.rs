@@ -4,6 +4,8 @@
 //! number up to which the wanted share of the bytes on disk lies. That is exact enough for keys of any distribution, needs no statistics, and reads two
 //! keys. A poor cut costs balance, never rows: parts are spans like any others.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 
 use super::Direction;
@@ -15,6 +17,31 @@ use crate::key::{Key, Span};
 const HALVINGS: usize = 20;
 /// The search ends when it is off by one in so many of the bytes of a part. Where keys are even, its first guess is.
 const NEAR: u64 = 16;
+
+/// The bytes below numbers. An estimate of the engine is expensive, so each search begins with those of the searches before it.
+struct Sizes<F> {
+    known: BTreeMap<u64, u64>,
+    bytes_below: F,
+}
+
+impl<F: Fn(u64) -> Result<u64>> Sizes<F> {
+    /// A number with `wanted` bytes below it, within `tolerance` bytes; or else within `precision` of the number that would have them.
+    fn search(&mut self, wanted: u64, tolerance: u64, guess: u64, precision: u64) -> Result<u64> {
+        let mut above = self.known.iter().find(|(_, bytes)| **bytes >= wanted).map_or(guess, |(n, _)| *n);
+        let mut below = self.known.range(..above).next_back().map_or(above, |(n, _)| *n);
+        let mut n = if below < guess && guess < above { guess } else { below.midpoint(above) };
+        while above - below > precision.max(1) {
+            let bytes = (self.bytes_below)(n)?;
+            self.known.insert(n, bytes);
+            if bytes.abs_diff(wanted) <= tolerance {
+                break;
+            }
+            (below, above) = if bytes < wanted { (n, above) } else { (below, n) };
+            n = below.midpoint(above);
+        }
+        Ok(n)
+    }
+}
 
 /// Ascending keys inside of `span` that cut it into at most `parts` parts.
 pub fn cuts(engine: &dyn Engine, span: &Span, parts: usize) -> Result<Vec<Key>> {
@@ -30,22 +57,12 @@ pub fn cuts(engine: &dyn Engine, span: &Span, parts: usize) -> Result<Vec<Key>> 
     let from = format::engine_bound(&first);
     let bytes_below = |n: u64| engine.approximate_size(Space::Data, &from, &format::engine_bound(&key(n)));
     let total = bytes_below(high)?;
-    let mut out: Vec<Key> = Vec::new();
+    let (mut out, mut sizes) = (Vec::<Key>::new(), Sizes { known: BTreeMap::from([(low, 0), (high, total)]), bytes_below });
     for part in 1..parts as u64 {
         let share = |whole: u64| (u128::from(whole) * u128::from(part) / parts as u128) as u64;
-        let mut n = low + share(high - low);
+        let guess = low + share(high - low);
         // What has not reached a file yet has no size: then the numbers have to do.
-        if total > 0 {
-            let (mut below, mut above) = (low, high);
-            for _ in 0..HALVINGS {
-                let bytes = bytes_below(n)?;
-                if bytes.abs_diff(share(total)) <= total / parts as u64 / NEAR {
-                    break;
-                }
-                (below, above) = if bytes < share(total) { (n, above) } else { (below, n) };
-                n = below + (above - below) / 2;
-            }
-        }
+        let n = if total > 0 { sizes.search(share(total), total / parts as u64 / NEAR, guess, (high - low) >> HALVINGS)? } else { guess };
         let cut = key(n);
         if cut > first && out.last().is_none_or(|before| cut > *before) && span.contains(&cut) {
             out.push(cut);
@@ -120,6 +137,17 @@ mod tests {
                 assert!(sizes.iter().all(|n| n.abs_diff(1000 / parts) <= 2 * 1000 / parts / NEAR as usize), "{sizes:?}");
             }
         }
+    }
+
+    #[test]
+    fn searches_for_the_same_step_of_the_estimate_share_their_work() {
+        let estimates = std::cell::Cell::new(0);
+        let bytes_below = |n: u64| Ok(if n < 12_345 { 0 } else { 1000 }).inspect(|_| estimates.set(estimates.get() + 1));
+        let mut sizes = Sizes { known: BTreeMap::from([(0, 0), (1 << 20, 1000)]), bytes_below };
+        for part in 1..10 {
+            assert_eq!(sizes.search(100 * part, 6, (part << 20) / 10, 1).unwrap(), 12_344);
+        }
+        assert!(estimates.get() <= HALVINGS, "{estimates:?}");
     }
 
     #[test]
