@@ -23,6 +23,7 @@ pub(super) use export::ExportedSettings;
 pub use identity::{Identity, Role};
 pub use presets::PRESETS;
 pub use privileged::must_be_allowed;
+use rustc_hash::FxHashMap;
 pub use upkeep::refuse_of_server;
 pub(super) use values::{boolean, identifier_list, millis};
 use values::{invalid, kibibytes, normalise, read_only, show_blocks, show_kibibytes, show_millis};
@@ -367,12 +368,11 @@ pub const SETTINGS: &[Setting] = &[
 
 /// The definition of a setting by any-case name.
 pub fn definition(name: &str) -> Option<&'static Setting> {
-    let lower = |name: &str| name.bytes().map(|byte| byte.to_ascii_lowercase()).collect::<smallvec::SmallVec<[u8; 64]>>();
-    let (listed, wanted) = (listed(), lower(name));
-    listed
-        .binary_search_by(|setting| setting.name.bytes().map(|byte| byte.to_ascii_lowercase()).cmp(wanted.iter().copied()))
-        .ok()
-        .map(|at| listed[at])
+    static BY_NAME: LazyLock<FxHashMap<Vec<u8>, &'static Setting>> =
+        LazyLock::new(|| listed().iter().map(|setting| (setting.name.to_ascii_lowercase().into_bytes(), *setting)).collect());
+    let mut lower = smallvec::SmallVec::<[u8; 64]>::from_slice(name.as_bytes());
+    lower.make_ascii_lowercase();
+    BY_NAME.get(&lower[..]).copied()
 }
 
 /// All settings with a definition, in the order in which they are listed: that of their names, whatever their case.
