@@ -103,12 +103,13 @@ fn many_small_files_are_merged() {
     assert!((0..520).all(|file| version(&engine, file * ROWS) == Some(1)));
 }
 
+/// This stops the compactions of the whole process, so it needs a process of its own, as under nextest.
 #[test]
 fn files_that_wait_for_compaction_do_not_slow_the_log() {
     let (dir, mut clear, mut record) = (tempfile::tempdir().unwrap(), batch(0..1, 1), Batch::new());
     let engine = open(dir.path(), &[]);
     rocksdb::Env::new().unwrap().set_low_priority_background_threads(0);
-    // A clear behind a put leaves a range tombstone, which keeps all files in level 0.
+    // A clear after a put leaves a range tombstone, which keeps all files in level 0.
     mvcc::clear(&mut clear, &Span::prefix("\x10"));
     engine.apply(&clear).unwrap();
     (0..30).for_each(|file| engine.ingest(&batch(file * ROWS..(file + 1) * ROWS, 1)).unwrap());

@@ -366,7 +366,7 @@ impl View<'_> {
             let free = candidates.filter(|c| self.takes_replicas(c) && admits(c.id)).map(|c| c.id);
             free.max_by_key(|node| (rank(*node), self.silent.contains(node), Reverse(self.crowding(*node))))
         };
-        // A large cluster mostly has the best node at home, so that a decision need not look at all nodes.
+        // The best node is usually in the range's copyset, and then the other nodes need not be ranked.
         let is_unbeaten = |node: &NodeId| {
             let has_priority = self.silent.contains(node) || self.stores.has_spare_room(*node, self.footprint);
             has_priority && self.best_rank_anywhere(others).is_some_and(|best| rank(*node) >= best)

@@ -50,9 +50,10 @@ const ORPHANED: Duration = Duration::from_secs(1);
 
 /// An ingested file has about so many pieces.
 const PIECES_PER_FILE: u64 = 16;
-/// Before each file, a snapshot waits for lagging compactions in pauses of this length, and at most so often.
+/// Every [`PIECES_PER_FILE`] pieces, a snapshot waits for lagging compactions: in pauses of this length, at most this many times.
+/// A longer wait would shrink the sender's window.
 const BACKLOG_PAUSE: Duration = Duration::from_millis(50);
-const BACKLOG_PAUSES_MAX: usize = 100;
+const BACKLOG_PAUSES_MAX: usize = 30;
 
 /// The snapshots on their way in, by range.
 #[derive(Debug)]
@@ -316,7 +317,7 @@ impl SnapshotReceiver {
         rows: impl FnOnce() -> Result<(Space, Pairs), String>,
     ) -> Result<(), String> {
         if number % PIECES_PER_FILE == PIECES_PER_FILE - 1 {
-            self.wait_for_compactions().await;
+            self.wait_for_compactions(range).await;
         }
         let arrivals = &self.0.arrivals;
         let current = arrivals.take_in_turn(range, (from, to), Some(number)).await;
@@ -326,10 +327,14 @@ impl SnapshotReceiver {
         written
     }
 
-    async fn wait_for_compactions(&self) {
+    async fn wait_for_compactions(&self, range: RangeId) {
         for _ in 0..BACKLOG_PAUSES_MAX {
             if !self.0.engine.is_backlogged() {
                 return;
+            }
+            // The pause is not the sender's silence.
+            if let Some(Slot::Waiting(incoming)) = self.0.arrivals.slots.lock().get_mut(&range) {
+                incoming.at = Instant::now();
             }
             tokio::time::sleep(BACKLOG_PAUSE).await;
         }

@@ -18,7 +18,7 @@ const HALVINGS: usize = 20;
 /// The search ends when it is off by one in so many of the bytes of a part. Where keys are even, its first guess is.
 const NEAR: u64 = 16;
 
-/// The bytes below numbers. An estimate of the engine is expensive, so each search begins with those of the searches before it.
+/// Cached estimates of the bytes below key numbers. An estimate of the engine is expensive, so each search begins with those of the searches before it.
 struct Sizes<F> {
     known: BTreeMap<u64, u64>,
     bytes_below: F,

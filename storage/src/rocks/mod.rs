@@ -128,6 +128,8 @@ const RESUMES_WITHIN: Duration = Duration::from_secs(5);
 const BACKLOG_MEMTABLES: u64 = 2;
 /// Files of one family in level 0 in a backlog. Each of them slows reads.
 const BACKLOG_LEVEL0_FILES: u64 = 16;
+/// Bytes that compactions of one family have yet to rewrite in a backlog. RocksDB slows all writers at 64 GiB.
+const BACKLOG_COMPACTION_BYTES: u64 = 32 << 30;
 
 /// How a store is opened.
 #[derive(Clone, Debug)]
@@ -574,7 +576,9 @@ impl Engine for RocksEngine {
 
     fn is_backlogged(&self) -> bool {
         let reaches = |name: &str, limit: u64| Space::ALL.into_iter().any(|space| self.property_sum(&[space], name) >= limit);
-        reaches("rocksdb.num-immutable-mem-table", BACKLOG_MEMTABLES) || reaches("rocksdb.num-files-at-level0", BACKLOG_LEVEL0_FILES)
+        reaches("rocksdb.num-immutable-mem-table", BACKLOG_MEMTABLES)
+            || reaches("rocksdb.num-files-at-level0", BACKLOG_LEVEL0_FILES)
+            || reaches("rocksdb.estimate-pending-compaction-bytes", BACKLOG_COMPACTION_BYTES)
     }
 
     fn read_speed(&self) -> ReadSpeed {

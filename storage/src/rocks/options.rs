@@ -20,7 +20,7 @@ const BASE_LEVEL_BYTES_MIN: usize = 256 << 20;
 /// Files of `Data` in level 0 that start a compaction.
 const LEVEL0_FILES: usize = 4;
 /// Files in level 0 at which RocksDB slows all writers, the log included. At twice as many it stops them.
-/// Ingestion passes RocksDB's default of 20 within seconds, so bulk writers slow down by themselves (`Engine::is_backlogged`).
+/// Ingestion exceeds RocksDB's default of 20 within seconds, so bulk writers slow down by themselves (`Engine::is_backlogged`).
 const LEVEL0_FILES_SLOWDOWN: i32 = 200;
 
 pub(super) fn database_options(options: &RocksOptions) -> Options {

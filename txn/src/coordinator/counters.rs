@@ -59,7 +59,7 @@ async fn request_numbers(
     Ok(grant(gateway, taker, counted, trips).await)
 }
 
-/// T3: waits until the state of the counter is past.
+/// T3: waits until the counter's timestamp has passed.
 async fn grant(gateway: &Gateway, taker: AttemptId, counted: Counted, trips: Trips) -> Option<Grant> {
     gateway.wait_past(counted.seen).await;
     counted.numbers.map(|numbers| Grant { numbers, taker, trips })

@@ -572,7 +572,7 @@ impl Txn {
             return Ok((request, reply));
         }
         let whole = request.span.clone();
-        let (mut backoff, mut refused): (Option<Backoff>, Option<Span>) = (None, None);
+        let mut backoff: Option<Backoff> = None;
         loop {
             let router = self.gateway.router.clone();
             let route = match request.direction {
@@ -582,7 +582,6 @@ impl Txn {
             if let Some(part) = whole.intersect(&route.span) {
                 request.span = part;
                 self.count(&route);
-                refused.take().inspect(|span| self.forget_refused(span));
                 let is_first_lock = request.lock.is_some() && self.may_hold_locks(&route);
                 let past = self.options.as_of.is_some();
                 let (sent, parallel) = (Request::Scan(request.clone()), self.parallel_reads());
@@ -592,8 +591,12 @@ impl Txn {
                     Ok(Response::Page(reply)) => return Ok((request, reply)),
                     Ok(other) => return Err(unexpected(&other)),
                     Err(SendError::Kv(e)) => return Err(e),
-                    Err(SendError::Stale) => refused = is_first_lock.then_some(route.span),
-                    Err(SendError::Unknown(_) | SendError::NoAnswer(_)) => {}
+                    Err(SendError::Stale) if is_first_lock => {
+                        self.forget_refused(&route.span);
+                        // The range may have split after the scan had locked its first rows.
+                        self.locked.push(request.span.clone());
+                    }
+                    Err(SendError::Stale | SendError::Unknown(_) | SendError::NoAnswer(_)) => {}
                 }
             }
             backoff.get_or_insert_with(Backoff::new).pause_at(&router, &request.span.start, "a range does not answer").await?;

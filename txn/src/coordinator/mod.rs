@@ -416,7 +416,7 @@ impl Txn {
         }
     }
 
-    /// Remembers that locks may be held in a range. Returns whether that is new.
+    /// Remembers that locks may be held in a range. Returns whether its span was added.
     fn may_hold_locks(&mut self, route: &Route) -> bool {
         let is_new = !self.locked.iter().any(|s| s.covers(&route.span));
         if is_new {
@@ -425,7 +425,7 @@ impl Txn {
         is_new
     }
 
-    /// Forgets a span of [`Txn::may_hold_locks`] whose only request was refused, just before that request is routed again.
+    /// Forgets a span of [`Txn::may_hold_locks`] whose only request was refused. The caller adds narrower spans for that request.
     /// A stale span may cover thousands of ranges, and the release would visit all of them.
     fn forget_refused(&mut self, refused: &Span) {
         self.locked.retain(|span| span != refused);

@@ -192,7 +192,7 @@ impl TimestampCache {
         self.floor_from(key, attempt, Timestamp::ZERO)
     }
 
-    /// The higher one of [`Self::floor`] and `least`. Marks below `least` are not searched.
+    /// The higher of [`Self::floor`] and `least`. Marks below `least` are not searched.
     pub fn floor_from(&self, key: &[u8], attempt: AttemptId, least: Timestamp) -> Timestamp {
         let least = if self.low == Timestamp::ZERO { least } else { least.max(self.low.next()) };
         self.old.floor(key, attempt, self.young.floor(key, attempt, least))

@@ -110,7 +110,7 @@ impl Route {
 /// Why a request was not answered.
 #[derive(Clone, Debug)]
 pub(crate) enum SendError {
-    /// The route was outdated and has been mended in the cache: group the keys again. The request was certainly not carried out.
+    /// The route was outdated and has been mended in the cache: group the keys again. The request has written nothing, but may hold locks.
     Stale,
     /// The leadership has changed. It is not known whether the request was carried out, but that is decided by the time that the next leaseholder answers.
     Unknown(String),
