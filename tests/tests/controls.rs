@@ -48,7 +48,7 @@ recorded_seeds! {
     low_water: LowWater, 4;
     hand_over: HandOver, 11;
     table_locks: TableLocks, 1;
-    gateway_lease: GatewayLease, 2;
+    gateway_lease: GatewayLease, 74;
     catalog_announcement: CatalogAnnouncement, 1;
     catalog_rebase: CatalogRebase, 2;
     log_sync: LogSync, 3;
