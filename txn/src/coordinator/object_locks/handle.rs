@@ -166,9 +166,15 @@ impl LockStack {
         let gateway = self.gateway.clone();
         let mut kept = std::mem::replace(self, LockStack::new(gateway.clone(), self.session));
         let until = gateway.clock.now().latest.plus(gateway.config.closed_lead + 2 * ONE_PHASE_REACH);
+        // The session goes on, and may wait for these locks. That is no deadlock.
+        let holder = kept.holder.inspect(|holder| {
+            gateway.router.registry.enter(*holder, SessionId::NONE);
+            gateway.router.registry.decide(*holder);
+        });
         gateway.router.tasks.clone().spawn(async move {
             gateway.clock.wait_until_past(until).await;
             kept.release_to(0);
+            holder.inspect(|holder| gateway.router.registry.leave(*holder));
         });
     }
 }
