@@ -331,7 +331,7 @@ mod controls_of_regions {
 
     #[test]
     fn global_parent_locks() {
-        assert_needs(Mechanism::GlobalParentLocks, 4, scenario("regional_tenants", Level::ReadCommitted), "audit for orphans");
+        assert_needs(Mechanism::GlobalParentLocks, 15, scenario("regional_tenants", Level::ReadCommitted), "audit for orphans");
     }
 
     #[test]
