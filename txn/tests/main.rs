@@ -19,6 +19,7 @@ mod page_writes;
 mod protect;
 mod row_locks;
 mod session_locks;
+mod slow_requests;
 mod spill;
 mod stale_routes;
 mod table_locks;

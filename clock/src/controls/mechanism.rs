@@ -82,6 +82,8 @@ pub enum Mechanism {
     Copysets,
     /// S2: a caller shares only a request for numbers that has not been sent. Off: it also shares the one in flight.
     UnsentCounts,
+    /// A call waits while its node confirms the lease. Off: it times out, however long the request needs.
+    LeaseProbes,
 }
 
 impl Mechanism {
@@ -123,6 +125,7 @@ impl Mechanism {
         Mechanism::StatusOverlay,
         Mechanism::Copysets,
         Mechanism::UnsentCounts,
+        Mechanism::LeaseProbes,
     ];
 
     /// All of them.

@@ -207,6 +207,6 @@ pub(super) async fn send_all<T: Clone + Send + Sync>(
             return Ok(landed);
         }
         pending = again;
-        backoff.get_or_insert_with(Backoff::new).pause(router, "a range does not answer").await?;
+        backoff.get_or_insert_with(Backoff::new).discount_long_try().pause(router, "a range does not answer").await?;
     }
 }

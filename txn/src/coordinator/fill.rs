@@ -43,6 +43,6 @@ pub(crate) async fn fill(gateway: &Arc<Gateway>, since: Timestamp, entries: &[(K
             return Ok(left_out);
         }
         pending = again;
-        backoff.get_or_insert_with(Backoff::new).pause(router, "a range does not answer").await?;
+        backoff.get_or_insert_with(Backoff::new).discount_long_try().pause(router, "a range does not answer").await?;
     }
 }

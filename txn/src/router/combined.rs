@@ -10,7 +10,7 @@ use meridian_clock::controls::{self, Control};
 use meridian_replication::api::NodeId;
 use meridian_storage::Version;
 
-use super::{CALL_TIMEOUT, LOCK_CALL_TIMEOUT, Route, Router, SendError, Target};
+use super::{CallWait, Route, Router, SendError, Target};
 use crate::api::KvError;
 use crate::request::{Batch, Envelope, Header, Refusal, Request, Response};
 
@@ -58,14 +58,14 @@ impl Router {
     }
 
     async fn send_to_node(&self, node: NodeId, header: &Header, requests: Vec<(&Route, Request)>) -> Vec<Answer> {
-        let timeout = if requests.iter().any(|(_, request)| request.may_wait_for_locks()) { LOCK_CALL_TIMEOUT } else { CALL_TIMEOUT };
+        let wait = CallWait::of(requests.iter().map(|(_, request)| request), false);
         let batch =
             |(route, request): &(&Route, Request)| Batch { range: route.range, header: *header, request: request.clone(), forward: false };
         let body = postcard::to_stdvec(&Envelope::Batches(requests.iter().map(batch).collect()));
         let Some(body) = body.ok().filter(|body| body.len() <= MESSAGE_BYTES_MAX) else { return self.send_each(header, requests).await };
         let routes: Vec<&Route> = requests.into_iter().map(|(route, _)| route).collect();
         self.remote_requests.fetch_add(1, Ordering::Relaxed);
-        let mut answers: Vec<Result<Response, Refusal>> = match self.call_node(node, routes[0].range, body, timeout).await {
+        let mut answers: Vec<Result<Response, Refusal>> = match self.call_node(node, routes[0].range, body, wait).await {
             Ok(answers) => answers,
             Err(error) => return routes.into_iter().map(|route| Err(self.not_reached(route, error.clone()))).collect(),
         };

@@ -12,7 +12,7 @@ use meridian_replication::api::NodeId;
 use meridian_storage::Key;
 
 use super::moved::first_key;
-use super::{CALL_TIMEOUT, LOCK_CALL_TIMEOUT, Route, Router, SendError, Target};
+use super::{CallWait, Route, Router, SendError, Target};
 use crate::api::KvError;
 use crate::request::{Batch, Delegated, Envelope, Header, PointGet, PointReply, Refusal, Request, Response};
 
@@ -53,7 +53,7 @@ impl Router {
             return Delegated::Incomplete;
         };
         self.remote_requests.fetch_add(1, Ordering::Relaxed);
-        self.call_node(node, route.range, body, LOCK_CALL_TIMEOUT).await.unwrap_or(Delegated::Incomplete)
+        self.call_node(node, route.range, body, CallWait::WhileReachable).await.unwrap_or(Delegated::Incomplete)
     }
 
     /// Answers [`Envelope::DelegatedCommit`].
@@ -110,7 +110,10 @@ impl Router {
         let body = postcard::to_stdvec(&Envelope::BatchWithRows { batch, mapping })
             .map_err(|error| SendError::Kv(KvError::Internal(format!("encoding a request: {error}"))))?;
         self.remote_requests.fetch_add(1, Ordering::Relaxed);
-        match self.call_node::<Result<(Response, Rows), Refusal>>(node, route.range, body, CALL_TIMEOUT).await {
+        match self
+            .call_node::<Result<(Response, Rows), Refusal>>(node, route.range, body, CallWait::WhileLeaseholder { forward: false })
+            .await
+        {
             Ok(Ok(answer)) => {
                 self.lost.forget(route.range);
                 Ok(answer)

@@ -15,12 +15,14 @@
 //! ```
 //! Callers must be able to send a request again: every request may be repeated (see `request`).
 
+mod backoff;
 mod cache;
 mod calls;
 mod change_store;
 mod combined;
 mod delegation;
 mod demand;
+mod lease_probes;
 mod leaseholders;
 mod links;
 mod lock_waits;
@@ -50,7 +52,6 @@ use meridian_replication::transport::{Transport, TransportError};
 use meridian_storage::mvcc::AttemptId;
 use meridian_storage::{ActiveVersion, Key, Span};
 use parking_lot::Mutex;
-use rand::Rng as _;
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
 
@@ -58,16 +59,18 @@ use crate::api::{CallHandler, KvError, Trips};
 use crate::attempt::{self, NOBODY};
 use crate::leaseholder::{Leaseholders, RangeState, span_of};
 use crate::request::{Batch, Counted, Envelope, Header, NodeMessage, Refusal, Request, Response};
+pub(crate) use backoff::Backoff;
 use cache::RangeCache;
+use lease_probes::CallWait;
 use links::Links;
 use near::Reminder;
 pub(crate) use registry::{Live, Registry};
 pub(crate) use serve::ObjectLockService;
 use unavailable::Lost;
 
-/// How long a call may take that waits for nobody.
+/// How long a call that waits for no lock may go without a sign that its node holds the lease (`lease_probes`).
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a call may take that may wait for locks, before it is sent again.
+/// How long any call may take, before it is sent again.
 const LOCK_CALL_TIMEOUT: Duration = Duration::from_secs(600);
 /// How long a range may be unreachable before the client hears of it.
 pub(crate) const UNREACHABLE_AFTER: Duration = Duration::from_secs(15);
@@ -118,54 +121,6 @@ pub(crate) enum SendError {
     NoAnswer(String),
     /// An error for the transaction.
     Kv(KvError),
-}
-
-/// Paces retries: exponential, jittered, with a deadline.
-pub(crate) struct Backoff {
-    deadline: Instant,
-    pause: Duration,
-}
-
-impl Backoff {
-    pub fn new() -> Self {
-        Backoff { deadline: Instant::now() + UNREACHABLE_AFTER, pause: Duration::from_millis(1) }
-    }
-
-    /// Waits before the next try; an error once the deadline has passed. The first pauses are short, since most redirects are settled at once.
-    pub async fn pause(&mut self, router: &Router, what: &str) -> Result<(), KvError> {
-        if Instant::now() >= self.deadline {
-            return Err(KvError::Unavailable(what.to_string()));
-        }
-        let jitter = router.rng.lock().random_range(0.5..1.0);
-        sleep(self.pause.mul_f64(jitter)).await;
-        self.pause = (self.pause * 2).min(Duration::from_millis(200));
-        Ok(())
-    }
-
-    /// The same for a request about `key`. If a replica on this node takes part in the range and has lost its leader, there is nobody to ask: it
-    /// will be among the first to know the next one, and the pause ends when it does.
-    pub async fn pause_at(&mut self, router: &Router, key: &[u8], what: &str) -> Result<(), KvError> {
-        if let Some(gone) = router.quorum_loss(key).filter(|gone| gone.for_long || Instant::now() >= self.deadline) {
-            return Err(KvError::Unavailable(gone.words));
-        }
-        let replica = router.host.replica_for_key(key).inspect(|replica| replica.request_leader());
-        let Some(replica) = replica.filter(|_| router.leaseholders.serving(key).is_none()) else {
-            return self.pause(router, what).await;
-        };
-        let (until, range) = (Instant::now() + ELECTION_PATIENCE, replica.range_id());
-        let mut waited = false;
-        // A neighbour that is served here may take the range in meanwhile.
-        let waits = || router.leader_of(&*replica).is_none() && router.leaseholders.serving(key).is_none();
-        while waits() && Instant::now() < until.min(self.deadline) {
-            waited = true;
-            sleep(NEWS_CHECK).await;
-        }
-        if waited && let Some(leader) = router.leader_of(&*replica) {
-            router.cache.write().redirect(range, Some(leader));
-            return Ok(());
-        }
-        self.pause(router, what).await
-    }
 }
 
 /// The router of one node.
@@ -482,18 +437,18 @@ impl Router {
 
     /// Sends a request to the replica of its range on `node`, and takes what that answers. Errors: `Stale`, if it certainly did not get there, and `NoAnswer`.
     async fn call_replica(&self, node: NodeId, batch: Batch) -> Result<Result<Response, Refusal>, SendError> {
-        let timeout = if batch.request.may_wait_for_locks() { LOCK_CALL_TIMEOUT } else { CALL_TIMEOUT };
-        let range = batch.range;
+        let (range, wait) = (batch.range, CallWait::of([&batch.request], batch.forward));
         let body = postcard::to_stdvec(&Envelope::Batch(batch))
             .map_err(|e| SendError::Kv(KvError::Internal(format!("encoding a request: {e}"))))?;
-        self.call_node(node, range, body, timeout).await
+        self.call_node(node, range, body, wait).await
     }
 
     /// Sends an encoded [`Envelope`] that is about `range`, and decodes the answer.
-    async fn call_node<T: DeserializeOwned>(&self, node: NodeId, range: RangeId, body: Vec<u8>, timeout: Duration) -> Result<T, SendError> {
-        let outcome = match self.links.relay_to(node) {
-            Some(via) => Box::pin(self.links.call_through(via, node, body, timeout)).await,
-            None => self.unless_lost(range, node, self.links.call(node, body.into(), timeout)).await,
+    async fn call_node<T: DeserializeOwned>(&self, node: NodeId, range: RangeId, body: Vec<u8>, wait: CallWait) -> Result<T, SendError> {
+        let outcome = tokio::select! {
+            biased;
+            outcome = self.call_or_relay(node, range, body, LOCK_CALL_TIMEOUT) => outcome,
+            () = self.until_lease_unconfirmed(node, range, wait) => Err(TransportError::NoAnswer(node)),
         };
         match outcome {
             Ok(bytes) => {
@@ -510,6 +465,13 @@ impl Router {
                 self.links.failed(node);
                 Err(SendError::Stale)
             }
+        }
+    }
+
+    async fn call_or_relay(&self, node: NodeId, range: RangeId, body: Vec<u8>, timeout: Duration) -> Result<Bytes, TransportError> {
+        match self.links.relay_to(node) {
+            Some(via) => Box::pin(self.links.call_through(via, node, body, timeout)).await,
+            None => self.unless_lost(range, node, self.links.call(node, body.into(), timeout)).await,
         }
     }
 

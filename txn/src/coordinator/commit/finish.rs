@@ -179,7 +179,7 @@ async fn send_portion(router: &Router, header: &Header, span: &Span, request: &(
             Ok(Response::Resolved(left)) => return Ok(left.map_or(end, |left| left.start)),
             Ok(other) => return Err(unexpected(&other)),
             Err(SendError::Kv(KvError::Overloaded(_)) | SendError::Stale | SendError::Unknown(_) | SendError::NoAnswer(_)) => {
-                backoff.pause(router, "a range does not answer").await?
+                backoff.discount_long_try().pause(router, "a range does not answer").await?
             }
             Err(SendError::Kv(e)) => return Err(e),
         }
