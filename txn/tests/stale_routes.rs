@@ -58,3 +58,16 @@ async fn locks_are_released_only_where_they_were_taken() {
         nodes[0].begin(TxnOptions::default()).get(vec![Get { key: row, lock, columns: Columns::All }]).await.unwrap();
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn many_routes_are_looked_up_by_the_page() {
+    let (_host, nodes) = cluster().await;
+    let mut txn = nodes[1].begin(TxnOptions::default());
+    // This read removes the stale route.
+    txn.get(vec![Get { key: key(1), lock: None, columns: Columns::All }]).await.unwrap();
+    let before = nodes[1].remote_requests();
+    let parts = txn.scan_ranges(Span { start: key(0), end: key(RANGES) }, usize::MAX).await.unwrap();
+    assert_eq!(parts.len(), RANGES);
+    let requests = nodes[1].remote_requests() - before;
+    assert!(requests < 40, "{requests} requests");
+}

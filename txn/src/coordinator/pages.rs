@@ -23,7 +23,7 @@ use super::trips::send_read;
 use crate::api::{KvError, Page, Scan};
 use crate::leaseholder::{covered, span_of};
 use crate::request::{Header, RangeScan, Request, Response, ScanReply};
-use crate::router::{Route, SendError, unexpected};
+use crate::router::{ReadAhead, Route, SendError, unexpected};
 use meridian_clock::{Timestamp, heavy, stop, trace};
 use meridian_storage::disk_reads::DiskReads;
 
@@ -84,9 +84,9 @@ impl Txn {
 
     /// See `KvTxn::scan_ranges`.
     pub(super) async fn ranges_of(&mut self, mut left: Span, most: usize) -> Result<Vec<Span>, KvError> {
-        let mut parts = Vec::new();
+        let (mut parts, mut routes) = (Vec::new(), ReadAhead::default());
         while parts.len() + 1 < most {
-            let Route { span: Span { end, .. }, looked_up, .. } = self.gateway.router.route(&left.start).await?;
+            let Route { span: Span { end, .. }, looked_up, .. } = routes.route(&self.gateway.router, &left.start).await?;
             self.waited(looked_up);
             if end <= left.start || end >= left.end {
                 break;

@@ -22,7 +22,7 @@ impl Backoff {
         Backoff { deadline: now + UNREACHABLE_AFTER, pause: Duration::from_millis(1), tried: now }
     }
 
-    /// Counts the last try as one timeout at most. A longer one was running or waiting for a lock, so its range was available.
+    /// Counts the last try as one timeout at most. A request may run or wait for a lock for longer, in a range that is available.
     pub fn discount_long_try(&mut self) -> &mut Self {
         let tried = std::mem::replace(&mut self.tried, Instant::now());
         self.deadline += tried.elapsed().saturating_sub(CALL_TIMEOUT);

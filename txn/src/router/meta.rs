@@ -13,7 +13,7 @@ use crate::api::{Columns, KvError, Trips};
 use crate::request::{RangeScan, Request, Response};
 
 /// Descriptors read at once.
-const PAGE: u64 = 1000;
+pub(super) const PAGE: u64 = 1000;
 
 /// Where range addressing has the range that holds `key`: in the first entry of this span.
 pub(super) fn addressing_from(key: &[u8]) -> Span {
@@ -83,7 +83,7 @@ impl Router {
     }
 
     /// Some descriptors from the beginning of a span on.
-    async fn page_from(&self, mut span: Span, limit: u64) -> Result<Vec<RangeDescriptor>, KvError> {
+    pub(super) async fn page_from(&self, mut span: Span, limit: u64) -> Result<Vec<RangeDescriptor>, KvError> {
         let mut backoff = Backoff::new();
         while !span.is_empty() && self.directory.first_range().is_some() {
             if self.addressing_route(&span).is_none() {

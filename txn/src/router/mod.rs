@@ -30,6 +30,7 @@ mod meta;
 mod moved;
 mod near;
 mod range_hints;
+mod read_ahead;
 mod region_replicas;
 mod registry;
 mod remote_reads;
@@ -64,6 +65,7 @@ use cache::RangeCache;
 use lease_probes::CallWait;
 use links::Links;
 use near::Reminder;
+pub(crate) use read_ahead::ReadAhead;
 pub(crate) use registry::{Live, Registry};
 pub(crate) use serve::ObjectLockService;
 use unavailable::Lost;
@@ -290,12 +292,13 @@ impl Router {
     /// Indices of `keys` by route, routes in order of first appearance.
     pub(crate) async fn group(&self, keys: &[&Key]) -> Result<Vec<(Route, Vec<usize>)>, KvError> {
         let mut groups: Vec<(Route, Vec<usize>)> = Vec::new();
+        let mut routes = ReadAhead::default();
         for (i, key) in keys.iter().enumerate() {
             // Keys mostly come sorted: the last group first, then the others.
             if let Some(group) = groups.iter_mut().rev().find(|(route, _)| route.span.contains(key)) {
                 group.1.push(i);
             } else {
-                groups.push((self.route(key).await?, vec![i]));
+                groups.push((routes.route(self, key).await?, vec![i]));
             }
         }
         Ok(groups)
