@@ -20,6 +20,7 @@ mod protect;
 mod row_locks;
 mod session_locks;
 mod slow_requests;
+mod sorted_writes;
 mod spill;
 mod stale_routes;
 mod table_locks;

@@ -14,12 +14,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use meridian_clock::Timestamp;
 use meridian_clock::controls::{self, Control, Mechanism};
-use meridian_storage::mvcc::{self, AttemptId, Direction};
-use meridian_storage::{Batch, Key, Reader, Span, StorageError};
+use meridian_storage::mvcc;
+use meridian_storage::{Batch, Key, Span};
 
 use super::Leaseholders;
 use super::latches::LatchSpec;
 use super::range::{After, Blocked, RangeState};
+use super::stored_versions::{Stored, stored_versions};
 use super::write::{Evaluated, Outcome};
 use crate::api::KvError;
 use crate::attempt;
@@ -27,16 +28,6 @@ use crate::request::{Header, Response};
 
 /// An older batch of a load is refused, because its storage may have been cleared for the last time. Its sender repeats it with a new timestamp.
 pub(crate) const LOAD_AGE_MAX: Duration = Duration::from_secs(60);
-/// A scan for the stored versions of a request's keys may pass this many keys for each of them. Point reads find the rest.
-const SCANNED_PER_ENTRY: usize = 4;
-
-/// The newest version of a key.
-#[derive(Clone, Copy)]
-struct Stored {
-    ts: Timestamp,
-    writer: AttemptId,
-    is_tombstone: bool,
-}
 
 /// A key with its value or a tombstone.
 type Entry<'e> = (&'e [u8], Option<&'e Bytes>);
@@ -102,7 +93,8 @@ impl Leaseholders {
             return Err(Blocked::Lease);
         }
         let (mut entries, mut highest, mut kept) = (entries, at, Vec::new());
-        for (position, stored) in stored_versions(self.reader(), &span, &entries)? {
+        let keys: Vec<&[u8]> = entries.iter().map(|(key, _)| *key).collect();
+        for (position, stored) in stored_versions(self.reader(), &keys)? {
             highest = highest.max(stored.ts);
             kept.extend((!overwrites(entries[position], stored, at)?).then_some(entries[position].0));
         }
@@ -114,24 +106,4 @@ impl Leaseholders {
         mvcc::put_versions(&mut batch, at, header.attempt, entries.into_iter());
         Ok(Outcome::Propose(Box::new(Evaluated { lease, latches, batch, after: After::default(), response })))
     }
-}
-
-/// The positions of the entries whose keys have versions, ascending. `span` holds all entries.
-fn stored_versions(reader: &dyn Reader, span: &Span, entries: &[Entry<'_>]) -> Result<Vec<(usize, Stored)>, StorageError> {
-    let (mut found, mut next, mut steps_left) = (Vec::new(), 0, SCANNED_PER_ENTRY * entries.len());
-    mvcc::scan(reader, span, Timestamp::MAX, Direction::Forward, &mut |key, version| {
-        while let Some((other, _)) = entries.get(next).filter(|(other, _)| *other <= key) {
-            let stored = Stored { ts: version.ts, writer: version.writer, is_tombstone: version.value.is_none() };
-            found.extend((*other == key).then_some((next, stored)));
-            next += 1;
-        }
-        steps_left -= 1;
-        steps_left > 0
-    })?;
-    if steps_left == 0 {
-        let rest = mvcc::get_many(reader, entries[next..].iter().map(|(key, _)| *key), Timestamp::MAX)?;
-        let stored = |version: mvcc::Version| Stored { ts: version.ts, writer: version.writer, is_tombstone: version.value.is_none() };
-        found.extend((next..).zip(rest).filter_map(|(position, version)| Some((position, stored(version?)))));
-    }
-    Ok(found)
 }

@@ -75,6 +75,7 @@ mod scan;
 mod span_claims;
 mod spill;
 mod spilled_reads;
+mod stored_versions;
 mod stretch;
 #[cfg(test)]
 mod tests;

@@ -19,6 +19,7 @@ use super::misses::{self, OnMiss};
 use super::range::{After, Blocked, LatchGuard, RangeState};
 use super::read::{raise, take_lock};
 use super::records::{record_latch, with_records};
+use super::stored_versions::{Stored, stored_versions};
 use crate::api::{KvError, RetryCause};
 use crate::request::{Header, Landing, ONE_PHASE_REACH, Reads, Refusal, Response, Write};
 
@@ -505,15 +506,28 @@ impl Leaseholders {
             known.is_none() && (look == Look::All || look == Look::Bound && write.landing != Landing::Any)
         };
         let asked = writes.iter().zip(known).filter(|(write, known)| is_asked(write, known)).map(|(write, _)| &write.key[..]);
-        let mut found = mvcc::get_many(self.reader(), asked, Timestamp::MAX)?.into_iter();
+        let mut found = self.look_up_newest(asked, self.are_many(writes))?.into_iter();
         let of = |(write, known): (&Write, &Option<Newest>)| {
             if let Some(newest) = known {
                 return Found { newest: *newest, live: newest.is_some() };
             }
             let found = if is_asked(write, known) { found.next().flatten() } else { None };
-            Found { newest: found.as_ref().map(|v| (v.ts, v.writer)), live: found.is_some_and(|v| v.value.is_some()) }
+            Found { newest: found.map(|v| (v.ts, v.writer)), live: found.is_some_and(|v| !v.is_tombstone) }
         };
         Ok(writes.iter().zip(known).map(of).collect())
+    }
+
+    /// The newest version of each key. `are_many`: see [`Self::are_many`].
+    fn look_up_newest<'k>(&self, keys: impl Iterator<Item = &'k [u8]>, are_many: bool) -> Result<SmallVec<[Option<Stored>; 4]>, Blocked> {
+        if !are_many {
+            return Ok(mvcc::get_many(self.reader(), keys, Timestamp::MAX)?.into_iter().map(|found| found.map(Stored::from)).collect());
+        }
+        let keys: Vec<&[u8]> = keys.collect();
+        let mut all = SmallVec::from_elem(None, keys.len());
+        for (position, stored) in stored_versions(self.reader(), &keys)? {
+            all[position] = Some(stored);
+        }
+        Ok(all)
     }
 
     /// Which versions matter to a landing of many rows.
