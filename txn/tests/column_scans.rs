@@ -1,6 +1,7 @@
 //! A program gets blocks of columns also where the column cache cannot serve its scan.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use meridian_clock::{Clock, Entropy, SimulatedClock, TaskGroup};
@@ -44,6 +45,9 @@ impl BlockProgram for Echo {
 
     fn block(&mut self, block: &Block, out: &mut Vec<(Key, Bytes)>) -> Result<usize, ProgramError> {
         let values = block.content.downcast_ref::<Vec<Bytes>>().unwrap();
+        if values.first().is_some_and(|value| value == "slow") {
+            std::thread::sleep(Duration::from_millis(300));
+        }
         out.extend(values.iter().map(|value| ("block".into(), value.clone())));
         Ok(values.len())
     }
@@ -106,4 +110,19 @@ async fn a_scan_below_newer_versions_gets_blocks_of_its_snapshot() {
     write_all(&node, "new").await;
     assert_old_rows_come_in_blocks(&mut *txn).await;
     assert_old_rows_come_in_blocks(&mut *txn).await;
+}
+
+#[tokio::test]
+async fn a_slow_page_ends_early_and_the_next_ones_have_the_rest() {
+    let (node, _host) = start(Vec::new()).await;
+    write_all(&node, "slow").await;
+    let mut txn = node.begin(TxnOptions::default());
+    let (mut left, mut sizes) = (Some(Span::prefix(Key::from("\x100"))), Vec::new());
+    while let Some(span) = left {
+        let (direction, columns, program) = (Direction::Forward, Columns::All, Some(Bytes::from("echo")));
+        let page = txn.scan(Scan { span, direction, columns, limit_rows: 0, limit_bytes: 0, program, lock: None }).await.unwrap();
+        sizes.push(page.rows.len());
+        left = page.resume;
+    }
+    assert!(sizes[0] < ROWS && sizes.iter().sum::<usize>() == ROWS, "{sizes:?}");
 }

@@ -9,12 +9,13 @@ use meridian_clock::Timestamp;
 use meridian_clock::thresholds::REQUEST_VISITS;
 use meridian_storage::mvcc::{self, Direction};
 use meridian_storage::{Key, Span};
+use tokio::time::Instant;
 
 use super::Leaseholders;
 use super::cache::columns::{Known, Packed, Piece};
 use super::paced::gives_up;
 use super::range::RangeState;
-use super::stretch::{Stretch, hash_output, rest};
+use super::stretch::{PAGE_TIME_MAX, Stretch, TIMED_ROWS, hash_output, rest};
 use crate::api::{KvError, Needs, Packer, Program};
 use crate::digest::Hasher;
 use crate::request::{RangeScan, storage_error};
@@ -40,6 +41,9 @@ struct Progress<'s> {
     bytes: u64,
     /// Rows looked at, and the work of blocks in rows.
     visits: usize,
+    begun: Instant,
+    /// The page has taken [`PAGE_TIME_MAX`]. Only set after rows were read, so every page advances.
+    is_late: bool,
     /// Rows read and not packed before.
     rows: usize,
     /// There is room for all that the rows have.
@@ -66,7 +70,11 @@ impl Progress<'_> {
     }
 
     fn is_enough(&self) -> bool {
-        self.bytes.max(self.program.handed_bytes()) >= self.scan.limit_bytes || self.visits >= REQUEST_VISITS.get()
+        self.bytes.max(self.program.handed_bytes()) >= self.scan.limit_bytes || self.visits >= REQUEST_VISITS.get() || self.is_late
+    }
+
+    fn check_time(&mut self) {
+        self.is_late |= self.begun.elapsed() >= PAGE_TIME_MAX;
     }
 
     fn run_block(&mut self, packed: &Packed) -> Result<(), KvError> {
@@ -76,6 +84,7 @@ impl Progress<'_> {
         }
         self.newest = self.newest.max(packed.newest);
         self.digest(before);
+        self.check_time();
         Ok(())
     }
 }
@@ -112,6 +121,8 @@ impl Leaseholders {
             newest: Timestamp::ZERO,
             bytes: 0,
             visits: 0,
+            begun: Instant::now(),
+            is_late: false,
             rows: 0,
             is_roomy: state.lock().cache.columns.is_roomy(),
             // What is read in a moment need not be kept, but the end of something long should be, too.
@@ -310,6 +321,9 @@ impl Leaseholders {
                 if progress.out.len() > before {
                     progress.digest(before);
                 }
+            }
+            if rows % TIMED_ROWS == 0 {
+                progress.check_time();
             }
             if rows == most || progress.is_enough() {
                 stopped = rest(span, Direction::Forward, key).map(|left| left.start);

@@ -18,8 +18,10 @@ use crate::request::RangeScan;
 
 /// How long a heavy statement keeps writers out for one stretch.
 const LATCHED_MAX: Duration = Duration::from_millis(5);
+/// A page ends after this long. That bounds the work for a gateway whose statement was cancelled.
+pub(super) const PAGE_TIME_MAX: Duration = Duration::from_secs(1);
 /// Rows between two looks at the time.
-const TIMED_ROWS: usize = 16;
+pub(super) const TIMED_ROWS: usize = 16;
 
 /// How much a stretch may take.
 #[derive(Clone, Copy)]
@@ -34,7 +36,7 @@ impl Portion {
 
     /// A page.
     pub fn page() -> Self {
-        Portion { visits: REQUEST_VISITS.get(), until: None }
+        Portion { visits: REQUEST_VISITS.get(), until: heavy::is_heavy().then(|| Instant::now() + PAGE_TIME_MAX) }
     }
 
     /// A portion for a request that holds a latch meanwhile. On a thread of low priority it may take any time, and a program may compute for long over each
