@@ -28,6 +28,7 @@ use meridian_replication::transport::{BODY_BYTES_MAX, Handler, Service, TrafficC
 use meridian_storage::{Engine, Key, Span};
 use parking_lot::{Mutex, RwLock};
 use rand::Rng as _;
+use tokio::sync::Notify;
 
 use crate::api::{Expect, Kv, TxnOptions};
 use crate::config::Config;
@@ -106,6 +107,7 @@ pub struct Cluster {
     network: RwLock<NetworkFaults>,
     /// Nothing gets from the first to the second.
     cut: RwLock<Option<(NodeId, NodeId)>>,
+    cut_ended: Notify,
     removals: AtomicU64,
     removing: AtomicU64,
     rng: Mutex<Rng>,
@@ -158,6 +160,7 @@ impl Cluster {
             ahead: RwLock::default(),
             network: RwLock::default(),
             cut: RwLock::default(),
+            cut_ended: Notify::new(),
             removals: AtomicU64::new(0),
             removing: AtomicU64::new(0),
             rng: Mutex::new(entropy.fork("solo").rng()),
@@ -249,7 +252,9 @@ impl Cluster {
 
     /// From now on nothing gets from one node to another, neither requests nor answers; the other way is open.
     pub fn set_cut(&self, cut: Option<(NodeId, NodeId)>) {
-        *self.cut.write() = cut;
+        if std::mem::replace(&mut *self.cut.write(), cut) != cut {
+            self.cut_ended.notify_waiters();
+        }
     }
 
     /// Sets what the network does.
@@ -569,11 +574,17 @@ impl Host {
         members.get(&to).filter(|m| !m.down).and_then(|m| m.handler.get().cloned()).ok_or(TransportError::Unreachable(to))
     }
 
-    /// What befalls a call: a delay and a die.
     fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
         *self.cluster.cut.read() == Some((from, to))
     }
 
+    /// As in the real transport, no stream survives a gap: a call that a cut has dropped fails when the cut ends, or at its deadline.
+    async fn lose_call(&self, to: NodeId, deadline: Duration) -> TransportError {
+        let _ = tokio::time::timeout(deadline, self.cluster.cut_ended.notified()).await;
+        TransportError::NoAnswer(to)
+    }
+
+    /// What befalls a call: a delay and a die.
     fn fate(&self) -> (Duration, u32, NetworkFaults) {
         let faults = *self.cluster.network.read();
         let mut rng = self.cluster.rng.lock();
@@ -621,8 +632,7 @@ impl Transport for Host {
         }
         let (delay, mut die, faults) = self.fate();
         if self.is_cut(from, to) {
-            tokio::time::sleep(deadline).await;
-            return Err(TransportError::NoAnswer(to));
+            return Err(self.lose_call(to, deadline).await);
         }
         if die < faults.refused {
             return Err(TransportError::Full(to));
@@ -656,8 +666,7 @@ impl Transport for Host {
             });
         }
         if self.is_cut(to, from) {
-            tokio::time::sleep(deadline).await;
-            return Err(TransportError::NoAnswer(to));
+            return Err(self.lose_call(to, deadline).await);
         }
         if die < faults.answer_lost {
             tokio::time::sleep(delay * 2).await;
