@@ -168,6 +168,8 @@ struct Core {
 struct Blocked {
     outgoing: BTreeSet<NodeId>,
     incoming: BTreeSet<NodeId>,
+    /// Ends the streams that each peer has opened to this node.
+    accepted_streams: BTreeMap<NodeId, CancellationToken>,
 }
 
 impl Core {
@@ -202,6 +204,11 @@ impl Core {
             speaks: Speaks::ours(),
             gc_ttl: self.gc_ttl,
         }
+    }
+
+    /// Cancelled when the streams that `peer` has opened must end: at shutdown, and when a block ends.
+    fn end_of_accepted_streams(&self, peer: NodeId) -> CancellationToken {
+        self.blocked.write().accepted_streams.entry(peer).or_insert_with(|| self.shutdown.child_token()).clone()
     }
 
     fn outgoing_blocked(&self, peer: NodeId) -> bool {
@@ -311,6 +318,9 @@ impl GrpcTransport {
         set(incoming, |b| &mut b.incoming);
         if (was.0 && !outgoing) || (was.1 && !incoming) {
             self.end_streams(peer);
+            if let Some(end) = blocked.accepted_streams.remove(&peer) {
+                end.cancel();
+            }
         }
     }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::Stream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::super::inbox::TransportCounters;
@@ -41,16 +42,18 @@ impl TransportRpc for Answerer {
         let core = self.core.clone();
         // Permits bound what is being executed; an answer always has its place in the queue.
         let (sender, receiver) = wire::queue(core.limits.requests_per_stream, usize::MAX / 2);
+        let end = core.end_of_accepted_streams(theirs.from);
         let reader = Reader {
             peer: theirs.from,
             delay: core.latency.one_way(&core.region, &theirs.region),
             permits: Arc::new(Semaphore::new(core.limits.requests_per_stream)),
             answers: sender,
+            end: end.clone(),
             core: core.clone(),
         };
         core.peer_is_back(theirs.from);
         core.inbox.tasks().spawn(reader.run(request.into_inner()));
-        let mut response = Response::new(answers(core.clone(), &theirs, receiver));
+        let mut response = Response::new(answers(core.clone(), &theirs, receiver, end));
         core.hello(None, None).write(response.metadata_mut());
         Ok(response)
     }
@@ -99,14 +102,14 @@ impl Answerer {
     }
 }
 
-/// The answers of one stream, as frames. Ends with the transport, or when the reader and every request are gone.
-fn answers(core: Arc<Core>, caller: &Hello, queue: QueueReceiver) -> <Answerer as TransportRpc>::OpenStream {
+/// The answers of one stream, as frames. Ends with `end`, or when the reader and every request are gone.
+fn answers(core: Arc<Core>, caller: &Hello, queue: QueueReceiver, end: CancellationToken) -> <Answerer as TransportRpc>::OpenStream {
     let (peer, reads) = (caller.from, caller.speaks.newest);
-    Box::pin(futures::stream::unfold((core, queue), move |(core, mut queue)| async move {
+    Box::pin(futures::stream::unfold((core, queue, end), move |(core, mut queue, end)| async move {
         loop {
             let envelopes = tokio::select! {
                 biased;
-                () = core.shutdown.cancelled() => return None,
+                () = end.cancelled() => return None,
                 envelopes = queue.gather() => envelopes?,
             };
             if core.outgoing_blocked(peer) {
@@ -118,7 +121,7 @@ fn answers(core: Arc<Core>, caller: &Hello, queue: QueueReceiver) -> <Answerer a
             }
             wire::count_sent(&core.inbox.counters, &envelopes);
             let frame = Frame::of(stamp, envelopes);
-            return Some((Ok(frame), (core, queue)));
+            return Some((Ok(frame), (core, queue, end)));
         }
     }))
 }
@@ -130,6 +133,7 @@ struct Reader {
     delay: Duration,
     permits: Arc<Semaphore>,
     answers: QueueSender,
+    end: CancellationToken,
 }
 
 impl Reader {
@@ -137,7 +141,7 @@ impl Reader {
         loop {
             let frame = tokio::select! {
                 biased;
-                () = self.core.shutdown.cancelled() => return,
+                () = self.end.cancelled() => return,
                 frame = inbound.message() => frame,
             };
             match frame {

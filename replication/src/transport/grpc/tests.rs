@@ -217,6 +217,20 @@ async fn what_is_blocked_vanishes() {
 }
 
 #[tokio::test]
+async fn a_call_that_its_receiver_blocked_fails_when_the_block_ends() {
+    for (outgoing, incoming) in [(true, false), (false, true)] {
+        let world = Sockets::new(None);
+        let (a, b, _) = connected_pair(&world, &LatencyMatrix::new()).await;
+        ping(&a, 5 * SECOND).await.unwrap();
+        b.block(A, outgoing, incoming);
+        let mut call = std::pin::pin!(ping(&a, 600 * SECOND));
+        assert!(tokio::time::timeout(SECOND / 2, &mut call).await.is_err());
+        b.block(A, false, false);
+        assert_eq!(tokio::time::timeout(10 * SECOND, call).await, Ok(Err(TransportError::NoAnswer(B))));
+    }
+}
+
+#[tokio::test]
 async fn an_address_of_another_node_or_cluster_is_refused() {
     let world = Sockets::new(None);
     let (a, b, _) = connected_pair(&world, &LatencyMatrix::new()).await;
