@@ -201,7 +201,8 @@ fn run_file(
     let mut splitter = matches!(meridian, Ours::Cluster(_)).then(|| Splitter::connect(meridian.port(), &database)).transpose()?;
     for statement in corpus::statements(&text) {
         let [theirs, mut ours] = sides.each_mut().map(|side| side.ask(&statement));
-        if let (Some(_), Ok(theirs), Ok(ours)) = (&splitter, &theirs[1], &mut ours[1]) {
+        let may_round = splitter.is_some() && !known.contains_key(&statement.sql);
+        if let (true, Ok(theirs), Ok(ours)) = (may_round, &theirs[1], &mut ours[1]) {
             cluster::align_rounding(theirs, ours);
         }
         let report = compare(&theirs, &ours, &statement);
