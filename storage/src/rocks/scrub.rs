@@ -26,6 +26,8 @@ impl Scrub {
     }
 
     /// Reads about `budget` bytes. An error is what RocksDB says of a file.
+    // `scripts/verify instructions` leaves this function out by its symbol.
+    #[inline(never)]
     pub fn step(&self, db: &Db, budget: u64) -> Result<(), rocksdb::Error> {
         let Some(mut at) = self.at.try_lock() else { return Ok(()) };
         let (place, from) = &mut *at;
