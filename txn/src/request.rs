@@ -392,6 +392,8 @@ pub enum Request {
     FindPage { key: Key, seq: u64 },
     /// `Kv::cuts` on the leaseholder's disk.
     Cuts { span: Span, parts: u32 },
+    /// `Split`, if several transactions have committed in the range above `since`. Answered with `Declined` otherwise.
+    SplitIfWritten { key: Key, since: Timestamp },
 }
 
 impl Request {
@@ -549,6 +551,8 @@ pub enum Response {
     Commits(PolledCommits),
     /// To `Cuts`.
     Cuts(Vec<Key>),
+    /// To `SplitIfWritten`.
+    Declined,
 }
 
 /// Why a range did not do as asked.

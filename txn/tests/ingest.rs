@@ -133,3 +133,36 @@ async fn cleanup_waits_for_the_transaction_and_then_leaves_nothing() {
         assert!(!is_stored() && owner_records(&store).await.is_empty());
     }
 }
+
+/// The ranges that a load of three batches adds, if others make so many `commits` in its range before the load, and after each batch.
+async fn ranges_added(commits: [u8; 4]) -> usize {
+    let store = Store::new(1, 0).await;
+    let commit = async |times: u8| {
+        for _ in 0..times {
+            let mut other = store.begin(0);
+            other.put(storage().end, "written".into(), Expect::AsRead).unwrap();
+            other.commit().await.unwrap();
+        }
+        sleep(Duration::from_millis(100)).await;
+    };
+    commit(commits[0]).await;
+    let (before, mut txn) = (store.host.ranges().len(), store.begin(2));
+    txn.declare_new_storage(PREFIX.clone());
+    txn.begin_ingest(&PREFIX).await.unwrap();
+    for (batch, times) in (0..).zip(&commits[1..]) {
+        txn.ingest(&PREFIX, rows(3 * batch..3 * batch + 3)).await.unwrap();
+        sleep(Duration::from_millis(100)).await;
+        commit(*times).await;
+    }
+    txn.finish_ingest(&PREFIX).await.unwrap();
+    txn.commit().await.unwrap();
+    assert_eq!(read(&mut *store.begin(0)).await, rows(0..9));
+    store.host.ranges().len() - before
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_small_load_splits_only_a_range_in_which_others_keep_committing() {
+    for (commits, added) in [([20, 0, 0, 0], 0), ([20, 2, 2, 2], 0), ([0, 4, 4, 0], 1), ([0, 20, 20, 20], 1)] {
+        assert_eq!(ranges_added(commits).await, added, "{commits:?}");
+    }
+}

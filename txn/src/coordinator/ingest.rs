@@ -27,13 +27,14 @@ use crate::router::{Backoff, SendError, unexpected};
 
 /// Batches in flight while the statement fills the next one.
 const BATCHES_IN_FLIGHT: usize = 2;
-/// The first range of a load gets this fraction of [`INGEST_RANGE_BYTES`], less than a file. Writers of other tables may wait behind it in the log.
-const FIRST_RANGE_DIVISOR: usize = 64;
 
 /// The batches of a running load. Dropping them ends their retries.
 pub(super) struct Batches {
     in_flight: VecDeque<oneshot::Receiver<Result<Timestamp, KvError>>>,
-    bytes_until_split: usize,
+    /// What the load has sent to its present range.
+    range_bytes: usize,
+    /// That range began with a split by this load.
+    has_own_range: bool,
     failure: Option<KvError>,
 }
 
@@ -61,8 +62,7 @@ impl Txn {
         self.waited(gateway.router.distance_of(&record));
         let owner = gateway.record_owner(prefix, self.attempt).await?;
         self.buffer_write(record, None, Expect::AsRead)?;
-        let batches =
-            Batches { in_flight: VecDeque::new(), bytes_until_split: INGEST_RANGE_BYTES.get() / FIRST_RANGE_DIVISOR, failure: None };
+        let batches = Batches { in_flight: VecDeque::new(), range_bytes: 0, has_own_range: false, failure: None };
         self.new_storage
             .loads
             .insert(prefix.clone(), Load { seq: self.buffer.next_seq(), owner, highest: owner.0, batches: Some(batches) });
@@ -80,11 +80,7 @@ impl Txn {
         let load = self.new_storage.loads.get_mut(prefix).ok_or_else(not_running)?;
         let floor = load.owner.0.next();
         let batches = load.wait_for_batches(BATCHES_IN_FLIGHT - 1).await?;
-        if batches.bytes_until_split < bytes {
-            batches.bytes_until_split = INGEST_RANGE_BYTES.get();
-            gateway.split_for_load(Key::copy_from_slice(first)).await;
-        }
-        batches.bytes_until_split = batches.bytes_until_split.saturating_sub(bytes);
+        batches.split_if_due(&gateway, first, bytes, floor).await;
         let (mut answer, answered) = oneshot::channel();
         batches.in_flight.push_back(answered);
         self.gateway.router.tasks.spawn(async move {
@@ -133,17 +129,29 @@ impl Load {
     }
 }
 
-impl Gateway {
-    /// Begins a range at `key`, so that the allocator can spread the load. One node gains nothing by that.
-    async fn split_for_load(&self, key: Key) {
-        let router = &self.router;
-        if router.node_count() > 1
-            && let Err(error) = router.ask(&key, &router.system_header(), &Request::Split { key: key.clone() }).await
-        {
-            tracing::debug!(%error, "a load goes on without a split");
+impl Batches {
+    /// Begins a range with the batch at `key` if the present one is full, so that the allocator can spread the load. One node gains nothing by that.
+    ///
+    /// The load leaves its first range earlier only if others keep committing there `since` it began: they wait behind its batches in the log.
+    /// Otherwise small tables stay in one range, where transactions commit in one phase.
+    async fn split_if_due(&mut self, gateway: &Gateway, key: &Key, bytes: usize, since: Timestamp) {
+        let (router, key) = (&gateway.router, Key::copy_from_slice(key));
+        self.range_bytes += bytes;
+        let is_full = self.range_bytes > INGEST_RANGE_BYTES.get();
+        if router.node_count() <= 1 || self.has_own_range && !is_full {
+            return;
         }
+        let request = if is_full { Request::Split { key: key.clone() } } else { Request::SplitIfWritten { key: key.clone(), since } };
+        match router.ask(&key, &router.system_header(), &request).await {
+            Ok(Response::Declined) => return,
+            Ok(_) => {}
+            Err(error) => tracing::debug!(%error, "a load goes on without a split"),
+        }
+        (self.range_bytes, self.has_own_range) = (bytes, true);
     }
+}
 
+impl Gateway {
     /// Sends `rows` to all their ranges at once, until each has answered. Returns their highest timestamp, which is at least `floor`.
     async fn send_batch(self: &Arc<Self>, writer: AttemptId, floor: Timestamp, mut rows: Vec<(Key, Bytes)>) -> Result<Timestamp, KvError> {
         let (router, mut highest, mut backoff) = (&self.router, floor, None);

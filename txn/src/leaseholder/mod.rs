@@ -58,6 +58,7 @@ mod gc_plan;
 mod ingest;
 mod intent_free;
 mod inventory;
+mod last_commits;
 mod latches;
 mod lock_checks;
 mod locks;
@@ -424,7 +425,8 @@ impl Leaseholders {
             Request::Export(export) => Box::pin(self.export(state, header, export)).await,
             Request::PollCommits { span, after } => Box::pin(self.poll_commits(state, header, span, *after)).await,
             Request::ReadPieces { pieces } => Box::pin(self.read_pieces(state, header, pieces)).await,
-            Request::Split { key } => Box::pin(self.split(state, key)).await,
+            Request::SplitIfWritten { since, .. } if !state.lock().last_commits.are_all_above(*since) => Ok(Response::Declined),
+            Request::Split { key } | Request::SplitIfWritten { key, .. } => Box::pin(self.split(state, key)).await,
             Request::Clear { span, horizon } => Box::pin(self.clear(state, header, span, *horizon)).await,
             Request::Learn { target, fate, key } => {
                 state.admit(&state.lock(), key).map_err(refusal)?;
@@ -682,6 +684,7 @@ impl Leaseholders {
             | Request::PollCommits { .. }
             | Request::ReadPieces { .. }
             | Request::CheckedOnePhase { .. }
+            | Request::SplitIfWritten { .. }
             | Request::Split { .. } => Err(KvError::Internal("not a change".into()).into()),
         }
     }
@@ -716,7 +719,7 @@ impl Leaseholders {
         let Evaluated { lease, mut latches, batch, after, response } = evaluated;
         match mvcc::written(&batch) {
             Ok(written) if written.is_empty() => {}
-            Ok(written) => state.lock().note_written(&written, &batch),
+            Ok(written) => state.lock().note_written(&written, &batch, &after),
             Err(error) => return Err(storage_error(error).into()),
         }
         let closed = state.close(self.closing(state));

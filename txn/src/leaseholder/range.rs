@@ -31,6 +31,7 @@ use super::commit_index::CommitIndex;
 use super::counters::{Counters, Says};
 use super::gc_plan::GcProgress;
 use super::intent_free::IntentFreeSpan;
+use super::last_commits::LastCommits;
 use super::latches::{LatchId, LatchSpec, Latches};
 use super::locks::{LockTable, Queued};
 use super::misses::Miss;
@@ -100,6 +101,8 @@ pub struct Inner {
     pub settled: IntentFreeSpan,
     /// What was written lately.
     pub recent: RecentWrites,
+    /// When transactions last committed here.
+    pub last_commits: LastCommits,
     /// The versions that the next poll for changes will ask for.
     pub changes: ChangeBuffer,
     /// The commit entries that the next polls will ask for.
@@ -159,6 +162,7 @@ impl RangeState {
                 cache,
                 settled: IntentFreeSpan::default(),
                 recent: RecentWrites::default(),
+                last_commits: LastCommits::default(),
                 changes: ChangeBuffer::default(),
                 commits: CommitIndex::default(),
                 gc_progress: GcProgress::default(),
@@ -446,7 +450,11 @@ impl RangeState {
 
 impl Inner {
     /// These versions of `batch` are about to be written, and latched.
-    pub fn note_written(&mut self, written: &[Written<'_>], batch: &Batch) {
+    pub fn note_written(&mut self, written: &[Written<'_>], batch: &Batch, after: &After) {
+        // Ingested rows and counters end no attempt. A large transaction is resolved in many spans.
+        if let (Some(first), Some(_), None) = (written.first(), after.over, &after.resolved_span) {
+            self.last_commits.note(first.ts);
+        }
         self.recent.note(written);
         self.changes.note(batch);
     }

@@ -44,6 +44,7 @@ pub(super) fn first_key(request: &Request) -> Option<&Key> {
         | Request::Release { key }
         | Request::Fence { key, .. }
         | Request::Split { key }
+        | Request::SplitIfWritten { key, .. }
         | Request::Unlock { key, .. }
         | Request::Count { key, .. }
         | Request::GiveBack { key, .. }
