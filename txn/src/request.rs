@@ -392,7 +392,7 @@ pub enum Request {
     FindPage { key: Key, seq: u64 },
     /// `Kv::cuts` on the leaseholder's disk.
     Cuts { span: Span, parts: u32 },
-    /// `Split`, if several transactions have committed in the range above `since`. Answered with `Declined` otherwise.
+    /// `Split`, if a steady writer has committed in the range above `since`. Answered with `Declined` otherwise.
     SplitIfWritten { key: Key, since: Timestamp },
 }
 

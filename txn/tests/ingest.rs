@@ -137,6 +137,7 @@ async fn cleanup_waits_for_the_transaction_and_then_leaves_nothing() {
 /// The ranges that a load of three batches adds, if others make so many `commits` in its range before the load, and after each batch.
 async fn ranges_added(commits: [u8; 4]) -> usize {
     let store = Store::new(1, 0).await;
+    sleep(Duration::from_secs(2)).await;
     let commit = async |times: u8| {
         for _ in 0..times {
             let mut other = store.begin(0);
@@ -162,7 +163,7 @@ async fn ranges_added(commits: [u8; 4]) -> usize {
 
 #[tokio::test(start_paused = true)]
 async fn a_small_load_splits_only_a_range_in_which_others_keep_committing() {
-    for (commits, added) in [([20, 0, 0, 0], 0), ([20, 2, 2, 2], 0), ([0, 4, 4, 0], 1), ([0, 20, 20, 20], 1)] {
+    for (commits, added) in [([20, 0, 0, 0], 0), ([0, 2, 2, 2], 0), ([20, 1, 0, 0], 1), ([0, 4, 4, 0], 1), ([0, 20, 20, 20], 1)] {
         assert_eq!(ranges_added(commits).await, added, "{commits:?}");
     }
 }

@@ -1,9 +1,13 @@
 //! The timestamps of a range's last commits. They tell a load whether it delays other writers (`coordinator::ingest`).
 
+use std::time::Duration;
+
 use meridian_clock::Timestamp;
 
-/// A steady writer makes so many commits during one batch of a load. The few other loads of a parallel import do not.
+/// So many commits show a steady writer. The few other loads of a parallel import make fewer.
 const COMMITS: usize = 8;
+/// Commits from this long before a load count too. Once its batches are in the log, each further commit waits for them.
+const LOOKBACK: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub struct LastCommits {
@@ -23,7 +27,8 @@ impl LastCommits {
         self.timestamps[COMMITS - 1] = at;
     }
 
-    pub fn are_all_above(&self, since: Timestamp) -> bool {
-        self.timestamps.iter().all(|at| *at > since)
+    /// Whether a steady writer has committed after `since`.
+    pub fn has_steady_writer(&self, since: Timestamp) -> bool {
+        self.timestamps.iter().any(|at| *at > since) && self.timestamps.iter().all(|at| at.plus(LOOKBACK) > since)
     }
 }

@@ -425,7 +425,7 @@ impl Leaseholders {
             Request::Export(export) => Box::pin(self.export(state, header, export)).await,
             Request::PollCommits { span, after } => Box::pin(self.poll_commits(state, header, span, *after)).await,
             Request::ReadPieces { pieces } => Box::pin(self.read_pieces(state, header, pieces)).await,
-            Request::SplitIfWritten { since, .. } if !state.lock().last_commits.are_all_above(*since) => Ok(Response::Declined),
+            Request::SplitIfWritten { since, .. } if !state.lock().last_commits.has_steady_writer(*since) => Ok(Response::Declined),
             Request::Split { key } | Request::SplitIfWritten { key, .. } => Box::pin(self.split(state, key)).await,
             Request::Clear { span, horizon } => Box::pin(self.clear(state, header, span, *horizon)).await,
             Request::Learn { target, fate, key } => {
