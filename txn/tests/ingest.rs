@@ -161,9 +161,10 @@ async fn ranges_added(commits: [u8; 4]) -> usize {
     store.host.ranges().len() - before
 }
 
+/// The writer's key follows the storage, so it takes two splits to leave its range.
 #[tokio::test(start_paused = true)]
 async fn a_small_load_splits_only_a_range_in_which_others_keep_committing() {
-    for (commits, added) in [([20, 0, 0, 0], 0), ([0, 2, 2, 2], 0), ([20, 1, 0, 0], 1), ([0, 4, 4, 0], 1), ([0, 20, 20, 20], 1)] {
+    for (commits, added) in [([20, 0, 0, 0], 0), ([0, 2, 2, 2], 0), ([20, 1, 0, 0], 2), ([0, 4, 4, 0], 2), ([0, 20, 20, 20], 2)] {
         assert_eq!(ranges_added(commits).await, added, "{commits:?}");
     }
 }

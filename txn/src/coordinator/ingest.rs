@@ -33,7 +33,7 @@ pub(super) struct Batches {
     in_flight: VecDeque<oneshot::Receiver<Result<Timestamp, KvError>>>,
     /// What the load has sent to its present range.
     range_bytes: usize,
-    /// That range began with a split by this load.
+    /// The load has split that range off, so it holds no other storage.
     has_own_range: bool,
     failure: Option<KvError>,
 }
@@ -80,7 +80,7 @@ impl Txn {
         let load = self.new_storage.loads.get_mut(prefix).ok_or_else(not_running)?;
         let floor = load.owner.0.next();
         let batches = load.wait_for_batches(BATCHES_IN_FLIGHT - 1).await?;
-        batches.split_if_due(&gateway, first, bytes, floor).await;
+        batches.split_if_due(&gateway, prefix, first, bytes, floor).await;
         let (mut answer, answered) = oneshot::channel();
         batches.in_flight.push_back(answered);
         self.gateway.router.tasks.spawn(async move {
@@ -134,7 +134,9 @@ impl Batches {
     ///
     /// The load leaves its first range earlier only if others keep committing there `since` it began: they wait behind its batches in the log.
     /// Otherwise small tables stay in one range, where transactions commit in one phase.
-    async fn split_if_due(&mut self, gateway: &Gateway, key: &Key, bytes: usize, since: Timestamp) {
+    ///
+    /// The first split comes with one at the end of the storage, because other tables lie on both sides of it.
+    async fn split_if_due(&mut self, gateway: &Gateway, prefix: &Key, key: &Key, bytes: usize, since: Timestamp) {
         let (router, key) = (&gateway.router, Key::copy_from_slice(key));
         self.range_bytes += bytes;
         let is_full = self.range_bytes > INGEST_RANGE_BYTES.get();
@@ -142,16 +144,24 @@ impl Batches {
             return;
         }
         let request = if is_full { Request::Split { key: key.clone() } } else { Request::SplitIfWritten { key: key.clone(), since } };
-        match router.ask(&key, &router.system_header(), &request).await {
-            Ok(Response::Declined) => return,
-            Ok(_) => {}
-            Err(error) => tracing::debug!(%error, "a load goes on without a split"),
+        if matches!(gateway.try_split(&key, &request).await, Some(Response::Declined)) {
+            return;
+        }
+        if !self.has_own_range {
+            let end = Span::prefix(prefix.clone()).end;
+            gateway.try_split(&end, &Request::Split { key: end.clone() }).await;
         }
         (self.range_bytes, self.has_own_range) = (bytes, true);
     }
 }
 
 impl Gateway {
+    /// Asks for a split at `key`. `None`: the request failed.
+    async fn try_split(&self, key: &Key, request: &Request) -> Option<Response> {
+        let answer = self.router.ask(key, &self.router.system_header(), request).await;
+        answer.inspect_err(|error| tracing::debug!(%error, "a load goes on without a split")).ok()
+    }
+
     /// Sends `rows` to all their ranges at once, until each has answered. Returns their highest timestamp, which is at least `floor`.
     async fn send_batch(self: &Arc<Self>, writer: AttemptId, floor: Timestamp, mut rows: Vec<(Key, Bytes)>) -> Result<Timestamp, KvError> {
         let (router, mut highest, mut backoff) = (&self.router, floor, None);
