@@ -292,6 +292,8 @@ pub struct Seen(Arc<Mutex<Visible>>);
 struct Visible {
     catalog: Option<Arc<dyn KnowsTypes>>,
     release: Release,
+    /// See [`without_domain_checks`].
+    skips_domain_checks: bool,
 }
 
 impl std::fmt::Debug for Seen {
@@ -318,7 +320,7 @@ pub fn within_now<T>(seen: &Seen, work: impl FnOnce() -> T) -> T {
 impl Seen {
     /// Makes this catalog the one that code [`within`] it sees.
     pub fn of(catalog: Arc<dyn KnowsTypes>) -> Self {
-        Seen(Arc::new(Mutex::new(Visible { catalog: Some(catalog), release: Release::current() })))
+        Seen(Arc::new(Mutex::new(Visible { catalog: Some(catalog), release: Release::current(), skips_domain_checks: false })))
     }
     /// From here on the session sees this catalog.
     pub fn see(&self, catalog: Arc<dyn KnowsTypes>) {
@@ -386,9 +388,15 @@ pub fn field_collation(row: DataType, field: &str) -> Option<String> {
 /// What the input functions of a domain ask of a value that they have read. Expressions that become values of a domain are checked by `Expr::Domain`.
 pub fn check(domain: DataType, value: &Datum) -> Result<()> {
     match seen() {
-        Some(catalog) => catalog.check(domain, value),
-        None => Ok(()),
+        Some(catalog) if !SEEN.with(|seen| seen.0.lock().skips_domain_checks) => catalog.check(domain, value),
+        _ => Ok(()),
     }
+}
+
+/// Runs `work` with the same catalog, but [`check`] accepts every value.
+pub(crate) fn without_domain_checks<T>(work: impl FnOnce() -> T) -> T {
+    let visible = Visible { catalog: seen(), release: seen_release(), skips_domain_checks: true };
+    within_now(&Seen(Arc::new(Mutex::new(visible))), work)
 }
 
 /// The labels of an enum, in their order.

@@ -160,7 +160,7 @@ pub fn neutral_session() -> &'static SessionView {
     &SESSION
 }
 
-/// A value stored in text form (`missing_value`).
+/// A value stored in text form: a `missing_value` or a partition bound. Its domains are not checked, because they may have gained constraints since.
 pub fn from_text(text: &str, ty: DataType, typmod: i32) -> Result<Datum> {
     // No input yields `xml`, but the casts of earlier releases stored texts as that.
     let ty = match ty.stored() {
@@ -168,7 +168,8 @@ pub fn from_text(text: &str, ty: DataType, typmod: i32) -> Result<Datum> {
         array if array.element() == Some(DataType::XML) => DataType::TEXT_ARRAY,
         _ => ty,
     };
-    crate::types::parse_text(ty, typmod, text, neutral_session())
+    let parse = || crate::types::parse_text(ty, typmod, text, neutral_session());
+    if ty.is_own() { crate::types::own::without_domain_checks(parse) } else { parse() }
 }
 
 /// A value as messages show it.

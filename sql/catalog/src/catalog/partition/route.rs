@@ -82,10 +82,12 @@ fn literal(text: &str, ty: DataType) -> String {
 struct Named<'t> {
     column: &'t ColumnDescriptor,
     name: String,
+    /// The type of its bounds' constants.
+    bound_type: DataType,
 }
 
 fn named<'t>(division: &Division, table: &'t TableDescriptor, name: Name<'_>) -> Vec<Named<'t>> {
-    division.columns(table).into_iter().map(|column| Named { column, name: name(column) }).collect()
+    division.columns(table).into_iter().map(|column| Named { column, name: name(column), bound_type: column.ty }).collect()
 }
 
 /// One of several partitions, or of the values that lead to them, in their order.
@@ -144,7 +146,11 @@ impl Router<'_> {
     fn way(&mut self, division: &Division) -> String {
         self.levels += 1;
         let nowhere = format!("-{}", self.levels);
-        let key = named(division, self.table, self.name);
+        let mut key = named(division, self.table, self.name);
+        // A cast to a domain would check the bound against constraints that the domain has gained since.
+        for key in key.iter_mut().filter(|key| key.bound_type.base() != DataType::UNKNOWN) {
+            key.bound_type = key.bound_type.base();
+        }
         let targets: Vec<(&Part, String)> = division.parts.iter().map(|part| (part, self.target(part))).collect();
         let of_default = targets.iter().find(|(part, _)| part.bound == PartitionBound::Default);
         let otherwise = of_default.map_or(nowhere, |(_, target)| target.clone());
@@ -197,7 +203,7 @@ fn by_list(key: &Named<'_>, targets: &[(&Part, String)], otherwise: &str) -> Str
                 null = Some(target);
                 continue;
             };
-            let sql = literal(text, key.column.ty);
+            let sql = literal(text, key.bound_type);
             choices.push((read(text, key.column).ok(), (Choice { within: format!("{} = {sql}", key.name), target }, sql)));
         }
     }
@@ -251,13 +257,13 @@ fn by_hash(key: &[Named<'_>], targets: &[(&Part, String)], otherwise: &str) -> S
 /// ```
 fn beyond(key: &[Named<'_>], bounds: &[RangeBound], sign: char) -> Option<String> {
     if let ([key], [RangeBound::Value(text)]) = (key, bounds) {
-        return Some([key.name.as_str(), if sign == '>' { " >= " } else { " < " }, &literal(text, key.column.ty)].concat());
+        return Some([key.name.as_str(), if sign == '>' { " >= " } else { " < " }, &literal(text, key.bound_type)].concat());
     }
     let mut arms: Vec<String> = vec![];
     let mut equal: Vec<String> = vec![];
     for (at, (key, bound)) in key.iter().zip(bounds).enumerate() {
         let RangeBound::Value(text) = bound else { break };
-        let value = literal(text, key.column.ty);
+        let value = literal(text, key.bound_type);
         // Equal rows are within the lower bound and not below the upper one, unless the next column has no bound on the other side.
         let whole = match (sign, bounds.get(at + 1)) {
             ('>', None | Some(RangeBound::Min)) | ('<', Some(RangeBound::Max)) => "=",
@@ -313,7 +319,7 @@ fn terms(table: &TableDescriptor, parent: Oid, division: &Division, bound: &Part
 
 fn of_list(key: &[Named<'_>], values: &[Option<String>]) -> Vec<String> {
     let Some(key) = key.first() else { return vec![] };
-    let present: Vec<String> = values.iter().flatten().map(|text| literal(text, key.column.ty)).collect();
+    let present: Vec<String> = values.iter().flatten().map(|text| literal(text, key.bound_type)).collect();
     let equal = match &present[..] {
         [] => None,
         [one] => Some(format!("{} = {one}", key.name)),
@@ -331,7 +337,7 @@ fn of_range(key: &[Named<'_>], from: &[RangeBound], to: &[RangeBound]) -> Vec<St
     let same = |(a, b): &(&RangeBound, &RangeBound)| matches!((a, b), (RangeBound::Value(a), RangeBound::Value(b)) if a == b);
     let fixed = from.iter().zip(to).take_while(same).count().min(key.len().saturating_sub(1));
     let value = |(key, bound): (&Named<'_>, &RangeBound)| match bound {
-        RangeBound::Value(text) => Some(format!("{} = {}", key.name, literal(text, key.column.ty))),
+        RangeBound::Value(text) => Some(format!("{} = {}", key.name, literal(text, key.bound_type))),
         _ => None,
     };
     let mut all: Vec<String> = key.iter().zip(from).take(fixed).filter_map(value).collect();
