@@ -56,3 +56,43 @@ begin
   return r::text;
 end $$;
 select held_row();
+-- Rows from before a column follow its type too.
+create type mood as enum ('low', 'high');
+create type note as (x int, y text, z mood);
+create table early (id int primary key);
+insert into early values (1);
+alter table early add one note default '(1,two,high)', add many note[] default '{"(3,four,low)"}';
+alter type note add attribute w int;
+select * from early;
+alter type note drop attribute w, drop attribute y, add attribute v text, add attribute u text;
+select *, (one).z, (one).v from early;
+create type replaced as (x int, y text);
+create table early_parts (id int primary key) partition by range (id);
+create table early_part partition of early_parts default;
+insert into early_parts values (1);
+alter table early_parts add one replaced default '(1,dropped)';
+alter type replaced drop attribute y, add attribute z text;
+select *, (one).z from early_parts;
+select *, (one).z from early_part;
+create table row_source (a int, b text);
+create table early_rows (id int primary key);
+insert into early_rows values (1);
+alter table early_rows add one row_source default '(1,dropped)';
+alter table early_rows alter one drop default;
+alter table row_source drop b, add c text, add d int;
+select *, (one).c from early_rows;
+-- So do values, defaults and rows from before a column, when CASCADE drops an attribute or a column.
+create type doomed as enum ('only');
+create type with_doomed as (a doomed, b text, c text);
+create table doomed_source (a doomed, b int);
+create table survivor (id int primary key, stored with_doomed default '(only,b,c)', whole doomed_source, direct doomed);
+insert into survivor (id, whole) values (1, '(only,2)');
+alter table survivor add early with_doomed default '(only,d,e)', add early_whole doomed_source default '(only,3)';
+drop type doomed cascade;
+insert into survivor (id, whole) values (2, '(2)');
+select * from survivor order by id;
+select stored, whole, early, early_whole, count(*) from survivor group by 1, 2, 3, 4;
+-- Rows from before a column of type regtype follow the type's name.
+alter table survivor add kind regtype default 'with_doomed', add kinds regtype[] default '{with_doomed}';
+alter type with_doomed rename to without_doomed;
+select id, kind, kinds from survivor order by id;

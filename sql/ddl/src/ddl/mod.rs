@@ -307,7 +307,8 @@ pub struct DdlRun<'a> {
     pub skipped: bool,
     /// ALTER TABLE ONLY: partitions are left out.
     pub only: bool,
-    /// Columns whose type is gone: they go when the statement is through, since that may rewrite their table.
+    /// Columns whose type is gone: they go when the statement is through, since that may rewrite their table. An attribute of a
+    /// composite type goes at once, and is listed under that type's OID because its values must follow.
     pub orphans: Vec<(Oid, String)>,
 }
 
@@ -316,7 +317,7 @@ impl DdlRun<'_> {
     pub async fn execute(&mut self, ddl: &Ddl) -> Result<String> {
         let before = Box::new(self.catalog().clone());
         let tag = self.change(ddl).await?;
-        self.drop_orphans().await?;
+        self.drop_orphans(&before).await?;
         self.apply_row_ttl(&before).await?;
         self.templates_must_stay_empty(ddl, &before)?;
         self.pin_sort_keys(&before);
@@ -326,8 +327,10 @@ impl DdlRun<'_> {
         Ok(tag)
     }
 
-    async fn drop_orphans(&mut self) -> Result<()> {
+    async fn drop_orphans(&mut self, before: &CatalogSnapshot) -> Result<()> {
+        let mut changed = vec![];
         while let Some((table, column)) = self.orphans.pop() {
+            changed.push(DataType(table));
             if self.catalog().relations.contains_key(&table) {
                 // What goes with it has been told of.
                 let told = self.notices.len();
@@ -335,7 +338,8 @@ impl DdlRun<'_> {
                 self.notices.truncate(told);
             }
         }
-        Ok(())
+        changed.retain(|ty| self.catalog().relations.contains_key(&ty.0) || self.catalog().types.contains_key(&ty.0));
+        if changed.is_empty() { Ok(()) } else { Box::pin(self.conform_to_types(before.clone(), &changed)).await }
     }
 
     async fn change(&mut self, ddl: &Ddl) -> Result<String> {

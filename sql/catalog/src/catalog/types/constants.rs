@@ -12,8 +12,8 @@ use crate::front::parse_expression;
 use crate::grammar::CloneTree;
 use crate::grammar::walk;
 use crate::types::own::{Seen, attributes, within_now};
-use crate::types::{DataType, NO_TYPMOD, parse_text};
-use crate::value::neutral_session;
+use crate::types::{DataType, NO_TYPMOD};
+use crate::value::from_text;
 
 /// The types before and after a schema change.
 pub struct TypeChange {
@@ -65,7 +65,7 @@ impl TypeChange {
 
     /// The new text of a value. `None`: the old text was no value of the type either.
     pub fn literal(&self, text: &str, ty: DataType) -> Option<String> {
-        let value = within_now(&self.before, || parse_text(ty, NO_TYPMOD, text, neutral_session())).ok()?;
+        let value = within_now(&self.before, || from_text(text, ty, NO_TYPMOD)).ok()?;
         Some(within_now(&self.after, || lasting_text(&value, ty)))
     }
 

@@ -99,6 +99,10 @@ impl DdlRun<'_> {
         }
         // A domain may have a default of its own, or refuse NULL.
         let Some(default) = default else { return Ok(descriptor.ty.is_domain().then(|| "DEFAULT".into())) };
+        // The text of a `regtype` is a name, which can change.
+        if crate::types::ordering::any_part(descriptor.ty, &|part| part == DataType::REGTYPE) {
+            return Ok(Some("DEFAULT".into()));
+        }
         match self.analyzer.constant(self.changes.snapshot(), default, descriptor.ty, descriptor.typmod)? {
             Constant::Value(value) => {
                 descriptor.missing_value = value;

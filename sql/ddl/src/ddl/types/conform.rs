@@ -1,7 +1,8 @@
 //! Stored values and constants of a composite type that has gained or lost an attribute.
 //!
 //! An older value can still be read (`types::record`), but its bytes differ from those of an equal newer one, in comparisons and in the keys
-//! that it enters later. So the tables that hold such values are rewritten, and so are the constants in definitions and partition bounds.
+//! that it enters later. So the tables that hold such values are rewritten, and so are the constants in definitions, partition bounds
+//! and missing values.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -43,18 +44,18 @@ impl DdlRun<'_> {
         if casts.is_empty() { Ok(()) } else { self.rewrite(&table, table.as_ref().clone(), &casts).await }
     }
 
-    /// Follows a change to the attributes of `ty`. The row types of a table's partitions change with its own.
-    pub(in crate::ddl) async fn conform_to_type(&mut self, before: CatalogSnapshot, ty: DataType) -> Result<()> {
-        let partitioned = self.catalog().relations.get(&ty.0).and_then(|relation| relation.partitioned.as_ref());
-        let partitions = partitioned.map(|partitioned| parts(&partitioned.division)).unwrap_or_default();
-        let changed: Vec<DataType> = partitions.iter().map(|part| DataType(part.relation)).chain([ty]).collect();
+    /// Follows a change to the attributes of `types`. The row types of a table's partitions change with its own.
+    pub(in crate::ddl) async fn conform_to_types(&mut self, before: CatalogSnapshot, types: &[DataType]) -> Result<()> {
+        let partitioned = types.iter().filter_map(|ty| self.catalog().relations.get(&ty.0)?.partitioned.as_ref());
+        let partitions = partitioned.flat_map(|partitioned| parts(&partitioned.division));
+        let changed: Vec<DataType> = partitions.map(|part| DataType(part.relation)).chain(types.iter().copied()).collect();
         let mut tables: BTreeMap<Oid, BTreeMap<u32, ColumnDescriptor>> = BTreeMap::new();
         // A table that starts to use the type meanwhile conflicts on the type itself.
         for (table, column, _) in uses::unnoted(|| changed.iter().flat_map(|ty| self.columns_with(*ty)).collect::<Vec<_>>()) {
             tables.entry(table.id).or_default().insert(column.id, column);
         }
         let seen = |catalog: CatalogSnapshot| Seen::of(Arc::new(Lookup::new(Arc::new(catalog), self.database)));
-        let change = TypeChange { before: seen(before), after: seen(self.catalog_after_rewrite(ty.0)) };
+        let change = TypeChange { before: seen(before), after: seen(self.catalog_after_rewrite(types)) };
         let mut affected: BTreeSet<DataType> = changed.iter().copied().chain(tables.keys().map(|id| DataType(*id))).collect();
         uses::unnoted(|| {
             affected.extend(changed.iter().flat_map(|ty| self.types_containing(*ty)));
@@ -62,8 +63,11 @@ impl DdlRun<'_> {
         self.conform_definitions(&change, &affected)?;
         for (id, columns) in tables {
             let mut table = self.current(id)?;
-            if let (Some(partitioned), RelationKind::Table(stored)) = (&mut table.partitioned, &table.kind) {
-                conform_bounds(&change, &mut partitioned.division, stored);
+            if let RelationKind::Table(stored) = &mut table.kind {
+                conform_missing_values(&change, stored.columns.iter_mut().filter(|column| columns.contains_key(&column.id)));
+                if let Some(partitioned) = &mut table.partitioned {
+                    conform_bounds(&change, &mut partitioned.division, stored);
+                }
                 self.changes.put_relation(table);
                 table = self.current(id)?;
             }
@@ -75,16 +79,18 @@ impl DdlRun<'_> {
         Ok(())
     }
 
-    /// The catalog with the columns that a table has at the end of the statement. A rewritten table gets new columns from its copy.
-    fn catalog_after_rewrite(&self, id: Oid) -> CatalogSnapshot {
+    /// The catalog with the columns that the tables of these row `types` have at the end of the statement. A rewritten table gets new columns from its copy.
+    fn catalog_after_rewrite(&self, types: &[DataType]) -> CatalogSnapshot {
         let mut catalog = self.catalog().clone();
-        let copy = self.jobs.iter().rev().find_map(|job| match job {
-            Job::Adopt { table, scratch } if *table == id => catalog.relations.get(scratch),
-            _ => None,
-        });
-        if let (Some(copy), Some(table)) = (copy, catalog.relations.get(&id)) {
-            let table = RelationDescriptor { kind: copy.kind.clone(), ..table.as_ref().clone() };
-            catalog.relations.insert(id, Arc::new(table));
+        for &DataType(id) in types {
+            let copy = self.jobs.iter().rev().find_map(|job| match job {
+                Job::Adopt { table, scratch } if *table == id => catalog.relations.get(scratch),
+                _ => None,
+            });
+            if let (Some(copy), Some(table)) = (copy, catalog.relations.get(&id)) {
+                let table = RelationDescriptor { kind: copy.kind.clone(), ..table.as_ref().clone() };
+                catalog.relations.insert(id, Arc::new(table));
+            }
         }
         catalog
     }
@@ -117,6 +123,15 @@ impl DdlRun<'_> {
         relations.into_iter().for_each(|relation| self.changes.put_relation(relation));
         types.into_iter().for_each(|ty| self.put_type(ty));
         outcome
+    }
+}
+
+/// Rewrites what rows from before a column read in it.
+fn conform_missing_values<'a>(change: &TypeChange, columns: impl Iterator<Item = &'a mut ColumnDescriptor>) {
+    for column in columns {
+        if let Some(new) = column.missing_value.as_ref().and_then(|text| change.literal(text, column.ty)) {
+            column.missing_value = Some(new);
+        }
     }
 }
 

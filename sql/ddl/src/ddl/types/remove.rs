@@ -507,7 +507,7 @@ impl DdlRun<'_> {
                 let mut descriptor = descriptor.as_ref().clone();
                 if let TypeKind::Composite(composite) = &mut descriptor.kind {
                     let mut attributes = composite.attributes.to_vec();
-                    attributes[at] = None;
+                    self.orphans.extend(attributes[at].take().map(|attribute| (ty.0, attribute.name.to_string())));
                     composite.attributes = attributes.into();
                 }
                 self.put_type(descriptor);
