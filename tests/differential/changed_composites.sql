@@ -96,3 +96,16 @@ select stored, whole, early, early_whole, count(*) from survivor group by 1, 2, 
 alter table survivor add kind regtype default 'with_doomed', add kinds regtype[] default '{with_doomed}';
 alter type with_doomed rename to without_doomed;
 select id, kind, kinds from survivor order by id;
+-- CASCADE drops what selects a lost attribute or column, also where the table loses its key.
+create domain lost as int;
+create type with_lost as (a int, b lost, z text);
+create table lost_source (a int, b lost);
+create table rekeyed (id lost primary key, v with_lost default '(1,2,z)' check ((v).b > 0), whole lost_source);
+create index rekeyed_b on rekeyed (((v).b));
+create index rekeyed_a on rekeyed (((whole).a)) where (whole).b is null;
+insert into rekeyed (id, whole) values (1, '(3,4)');
+alter table rekeyed add early with_lost default '(5,6,y)';
+drop domain lost cascade;
+insert into rekeyed (whole) values ('(3)');
+select v, whole, early, count(*) from rekeyed group by 1, 2, 3;
+select count(*) from pg_index where indrelid = 'rekeyed'::regclass;

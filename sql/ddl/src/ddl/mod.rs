@@ -317,7 +317,8 @@ impl DdlRun<'_> {
     pub async fn execute(&mut self, ddl: &Ddl) -> Result<String> {
         let before = Box::new(self.catalog().clone());
         let tag = self.change(ddl).await?;
-        self.drop_orphans(&before).await?;
+        let changed = self.drop_orphans().await?;
+        Box::pin(self.conform_after_cascade(&before, changed)).await?;
         self.apply_row_ttl(&before).await?;
         self.templates_must_stay_empty(ddl, &before)?;
         self.pin_sort_keys(&before);
@@ -327,7 +328,8 @@ impl DdlRun<'_> {
         Ok(tag)
     }
 
-    async fn drop_orphans(&mut self, before: &CatalogSnapshot) -> Result<()> {
+    /// Returns the composite types and row types that have lost attributes.
+    async fn drop_orphans(&mut self) -> Result<Vec<DataType>> {
         let mut changed = vec![];
         while let Some((table, column)) = self.orphans.pop() {
             changed.push(DataType(table));
@@ -338,8 +340,7 @@ impl DdlRun<'_> {
                 self.notices.truncate(told);
             }
         }
-        changed.retain(|ty| self.catalog().relations.contains_key(&ty.0) || self.catalog().types.contains_key(&ty.0));
-        if changed.is_empty() { Ok(()) } else { Box::pin(self.conform_to_types(before.clone(), &changed)).await }
+        Ok(changed)
     }
 
     async fn change(&mut self, ddl: &Ddl) -> Result<String> {

@@ -237,12 +237,12 @@ impl DdlRun<'_> {
             AlterAction::AddColumn { if_not_exists, column } => {
                 let before = self.catalog().clone();
                 self.alter_add_column(id, *if_not_exists, column).await?;
-                self.conform_to_types(before, &[crate::types::DataType(id)]).await
+                self.conform_to_type(before, crate::types::DataType(id)).await
             }
             AlterAction::DropColumn { if_exists, name, cascade } => {
                 let before = self.catalog().clone();
                 self.drop_column(id, name, *if_exists, *cascade).await?;
-                self.conform_to_types(before, &[crate::types::DataType(id)]).await
+                self.conform_to_type(before, crate::types::DataType(id)).await
             }
             AlterAction::AlterColumn { name, change } => {
                 self.alter_column(id, name, change).await?;

@@ -116,6 +116,6 @@ impl DdlRun<'_> {
             now.foreign_keys.retain(|key| next.foreign_keys.contains(key));
         }
         self.changes.put_relation(meanwhile);
-        self.rewrite(old, new, &[]).await
+        self.rewrite(old, new, &crate::ddl::types::conform::conforming_casts(old)).await
     }
 }

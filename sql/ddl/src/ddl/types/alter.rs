@@ -72,7 +72,7 @@ impl DdlRun<'_> {
                 self.put_type_options(&ty, options)?;
                 let (of, before) = (ty.ty, self.catalog().clone());
                 self.put_type(ty);
-                return self.conform_to_types(before, &[of]).await;
+                return self.conform_to_type(before, of).await;
             }
             of_domain => return self.alter_domain(ty, of_domain).await,
         }

@@ -36,6 +36,12 @@ fn conformed(column: &ColumnDescriptor) -> (&str, String) {
     (&column.name, format!("pg_catalog.meridian_conform({})", quote(&column.name)))
 }
 
+/// The casts by which a rewrite gives all composite values of a table the present shape of their types.
+pub(in crate::ddl) fn conforming_casts(table: &RelationDescriptor) -> Vec<(&str, String)> {
+    let columns = table.table().into_iter().flat_map(|table| &table.columns);
+    columns.filter(|column| any_part(column.ty, &|ty| attributes(ty).is_some())).map(conformed).collect()
+}
+
 impl DdlRun<'_> {
     /// Rewrites the [`padded_columns`] of a table, if it still exists.
     pub(crate) async fn conform_padded_columns(&mut self, table: Oid) -> Result<()> {
@@ -44,8 +50,24 @@ impl DdlRun<'_> {
         if casts.is_empty() { Ok(()) } else { self.rewrite(&table, table.as_ref().clone(), &casts).await }
     }
 
-    /// Follows a change to the attributes of `types`. The row types of a table's partitions change with its own.
-    pub(in crate::ddl) async fn conform_to_types(&mut self, before: CatalogSnapshot, types: &[DataType]) -> Result<()> {
+    /// Follows a change to the attributes of `ty`.
+    pub(in crate::ddl) async fn conform_to_type(&mut self, before: CatalogSnapshot, ty: DataType) -> Result<()> {
+        self.conform_to_types(before, &[ty], &[]).await
+    }
+
+    /// Follows the loss of attributes whose types were dropped. A table that has lost its key that way is being rewritten already.
+    pub(in crate::ddl) async fn conform_after_cascade(&mut self, before: &CatalogSnapshot, mut changed: Vec<DataType>) -> Result<()> {
+        changed.retain(|ty| self.catalog().relations.contains_key(&ty.0) || self.catalog().types.contains_key(&ty.0));
+        if changed.is_empty() {
+            return Ok(());
+        }
+        let with_copy = |job: &Job| if let Job::Adopt { table, scratch } = job { Some([*table, *scratch]) } else { None };
+        let rewritten: Vec<Oid> = self.jobs.iter().filter_map(with_copy).flatten().collect();
+        self.conform_to_types(before.clone(), &changed, &rewritten).await
+    }
+
+    /// The row types of a table's partitions change with its own. The rows of the tables in `rewritten` are left to their pending rewrite.
+    async fn conform_to_types(&mut self, before: CatalogSnapshot, types: &[DataType], rewritten: &[Oid]) -> Result<()> {
         let partitioned = types.iter().filter_map(|ty| self.catalog().relations.get(&ty.0)?.partitioned.as_ref());
         let partitions = partitioned.flat_map(|partitioned| parts(&partitioned.division));
         let changed: Vec<DataType> = partitions.map(|part| DataType(part.relation)).chain(types.iter().copied()).collect();
@@ -71,7 +93,7 @@ impl DdlRun<'_> {
                 self.changes.put_relation(table);
                 table = self.current(id)?;
             }
-            if table.materialized.as_ref().is_none_or(|query| query.populated) {
+            if !rewritten.contains(&id) && table.materialized.as_ref().is_none_or(|query| query.populated) {
                 let casts: Vec<(&str, String)> = columns.values().map(conformed).collect();
                 self.rewrite(&table, table.clone(), &casts).await?;
             }

@@ -24,7 +24,7 @@ use crate::ddl::rename::names_column;
 use crate::dependency::{Used, with_partitions};
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::DataType;
-use crate::types::own::OwnKind;
+use crate::types::own::{OwnKind, attributes};
 
 /// Something that cannot be without a type.
 #[derive(Clone, Debug, PartialEq)]
@@ -176,6 +176,8 @@ impl DdlRun<'_> {
         let mut behind = self.made_from(&dependent);
         behind.extend(self.views_over(&dependent));
         match dependent.part {
+            Part::Attribute(ty, at) => behind.extend(self.field_users(ty, at as u32 + 1, &dependent.called)),
+            Part::Column(table, ref name) => behind.extend(self.row_field_users(table, name, &dependent.called)),
             Part::Routine(routine) => behind.extend(self.callers_of(routine)),
             Part::UserObject(id) => behind.extend(self.users_of_object(id)),
             Part::View(view) => behind.extend(self.routines_over(&dependent.called, DataType(view))),
@@ -572,9 +574,19 @@ impl DdlRun<'_> {
 
     /// Drops the definitions that select an attribute of a composite type, or refuses to.
     pub(super) fn drop_field_users(&mut self, ty: DataType, number: u32, on: &str, cascade: bool) -> Result<()> {
-        let found = self
-            .with_indirect_users(self.users_of(Used::Object(ty.0), on, None, &|text| references::mentions_field(text, ty, number)), &[]);
+        let found = self.with_indirect_users(self.field_users(ty, number, on), &[]);
         self.drop_dependents(on, found, cascade)
+    }
+
+    fn field_users(&self, ty: DataType, number: u32, on: &str) -> Vec<Dependent> {
+        self.users_of(Used::Object(ty.0), on, None, &|text| references::mentions_field(text, ty, number))
+    }
+
+    /// The definitions that select a column from a value of its table's row type.
+    fn row_field_users(&self, table: Oid, column: &str, on: &str) -> Vec<Dependent> {
+        let fields = attributes(DataType(table)).unwrap_or_default();
+        let at = fields.iter().position(|field| field.as_ref().is_some_and(|field| *field.name == *column));
+        at.map(|at| self.field_users(DataType(table), at as u32 + 1, on)).unwrap_or_default()
     }
 
     /// Adds what depends on `users` in turn. Leaves out the relations in `gone`, and their partitions.
