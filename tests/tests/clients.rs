@@ -6,7 +6,7 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 use meridian_tests::differential::client::{Answer, Client};
-use meridian_tests::differential::servers::{DATABASE, Meridian, Postgres, USER};
+use meridian_tests::differential::servers::{DATABASE, Meridian, Postgres, USER, postgres_bin};
 
 /// A schema with everything in it is dumped in every format, loaded here and by PostgreSQL, and dumped again to the same text.
 #[test]
@@ -20,6 +20,7 @@ fn pg_dump_goes_there_and_back() -> Result<()> {
         .env("DATABASE_URL", url(meridian.port, "clients_pg_dump"))
         .env("REFERENCE_URL", url(postgres.port, DATABASE))
         .env("BRIEF", "1")
+        .env("PGBIN", postgres_bin())
         .output()?;
     let steps = String::from_utf8_lossy(&told.stdout);
     ensure!(told.status.success(), "{steps}{}", String::from_utf8_lossy(&told.stderr));
@@ -35,6 +36,7 @@ fn every_kind_of_object_is_dumped_and_restored() -> Result<()> {
     let told = Command::new("bash")
         .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("clients/pg_dump/cluster.sh"))
         .envs([("SOURCE_URL", url(source.port)), ("COPY_URL", url(copy.port)), ("REFERENCE_URL", url(postgres.port))])
+        .env("PGBIN", postgres_bin())
         .output()?;
     let steps = String::from_utf8_lossy(&told.stdout);
     ensure!(told.status.success(), "{steps}{}", String::from_utf8_lossy(&told.stderr));

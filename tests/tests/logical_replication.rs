@@ -1,13 +1,12 @@
 //! Subscriptions, publications, `meridian changes` and `meridian migrate`, with a real PostgreSQL on the other side.
 
 use std::io::{BufRead, BufReader, Read, Write};
-use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
 use meridian_tests::differential::client::Client;
-use meridian_tests::differential::servers::{DATABASE, Meridian, POSTGRES_BIN, Postgres, USER};
+use meridian_tests::differential::servers::{DATABASE, Meridian, Postgres, USER, postgres_bin};
 use meridian_tests::process::{Scratch, Server, ServerOptions, binary, next_port, port, wait_until};
 use serde_json::{Value, json};
 
@@ -82,7 +81,7 @@ pub(crate) fn logical_postgres() -> Result<Postgres> {
 }
 
 pub(crate) fn program(name: &str) -> Command {
-    Command::new(Path::new(POSTGRES_BIN).join(name))
+    Command::new(postgres_bin().join(name))
 }
 
 const SCHEMA: &str = "CREATE TYPE mood AS ENUM ('low', 'high');
@@ -577,7 +576,7 @@ fn a_consumer_goes_on_at_another_node_without_a_gap() -> Result<()> {
 fn a_migration_reports_copies_follows_and_cuts_over() -> Result<()> {
     let servers = (logical_postgres()?, Meridian::start()?);
     let (source, target) = (At(servers.0.port), At(servers.1.port));
-    let (from, pg_dump) = (source.url(), format!("{POSTGRES_BIN}/pg_dump"));
+    let (from, pg_dump) = (source.url(), format!("{}/pg_dump", postgres_bin().display()));
     let migrate = |flags: &[&str], succeeds: bool, expected: &str| {
         let (is_done, output) = target.meridian(&[&["migrate", "--from", &from, "--pg-dump", &pg_dump], flags].concat())?;
         ensure!(is_done == succeeds && output.contains(expected), "{flags:?}: {output}");

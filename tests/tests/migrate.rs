@@ -1,7 +1,7 @@
 //! `meridian migrate` from a PostgreSQL without a superuser, whose tables come and go.
 
 use anyhow::{Result, ensure};
-use meridian_tests::differential::servers::{DATABASE, Meridian, POSTGRES_BIN, Postgres, USER};
+use meridian_tests::differential::servers::{DATABASE, Meridian, Postgres, USER, postgres_bin};
 
 use crate::logical_replication::{At, logical_postgres};
 
@@ -25,7 +25,7 @@ impl Migration {
     }
 
     fn run(&self, flags: &[&str], succeeds: bool, expected: &[&str]) -> Result<()> {
-        let (from, pg_dump) = (self.source.url().replace(USER, "hosted"), format!("{POSTGRES_BIN}/pg_dump"));
+        let (from, pg_dump) = (self.source.url().replace(USER, "hosted"), format!("{}/pg_dump", postgres_bin().display()));
         let (is_done, output) = self.target.meridian(&[&["migrate", "--from", &from, "--pg-dump", &pg_dump], flags].concat())?;
         ensure!(is_done == succeeds && expected.iter().all(|line| output.contains(line)), "{flags:?}: {output}");
         Ok(())

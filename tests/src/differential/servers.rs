@@ -1,7 +1,7 @@
 //! The two servers under comparison, private to the test: own data directory, own port, stopped when dropped.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
@@ -11,8 +11,8 @@ use tempfile::TempDir;
 use super::client::Client;
 use crate::process::{next_port, report_held_threads};
 
-/// Where Debian's `postgresql-15` puts the server's programs.
-pub const POSTGRES_BIN: &str = "/usr/lib/postgresql/15/bin";
+/// The version of Debian's packages that the tests compare with. `scripts/lib/setup --tests` unpacks it.
+const PINNED_VERSION: &str = include_str!("../../postgresql-version");
 
 /// How often a server is asked whether it is there, and for how long.
 const START_POLL: Duration = Duration::from_millis(100);
@@ -21,6 +21,14 @@ const START_POLLS_MAX: u32 = 600;
 /// The user and the first database on both sides.
 pub const USER: &str = "root";
 pub const DATABASE: &str = "defaultdb";
+
+/// The directory of the reference server and its client programs: `PGBIN`, or else that of the pinned build.
+pub fn postgres_bin() -> PathBuf {
+    match std::env::var_os("PGBIN").filter(|directory| !directory.is_empty()) {
+        Some(directory) => directory.into(),
+        None => format!("/usr/local/lib/meridian-postgresql/{}/usr/lib/postgresql/15/bin", PINNED_VERSION.trim()).into(),
+    }
+}
 
 /// Polls until the server lets a client in.
 fn wait_until_ready(port: u16, name: &str, mut alive: impl FnMut() -> anyhow::Result<()>) -> anyhow::Result<()> {
@@ -38,7 +46,7 @@ fn wait_until_ready(port: u16, name: &str, mut alive: impl FnMut() -> anyhow::Re
 
 /// A private PostgreSQL.
 pub struct Postgres {
-    programs: std::path::PathBuf,
+    programs: PathBuf,
     directory: TempDir,
     pub port: u16,
 }
@@ -46,11 +54,9 @@ pub struct Postgres {
 impl Postgres {
     /// `initdb` with byte-order collation and UTF-8 case mapping (as ours), then a server in UTC on a free port of the loopback interface.
     pub fn start() -> anyhow::Result<Self> {
-        ensure!(
-            Path::new(POSTGRES_BIN).join("initdb").exists(),
-            "PostgreSQL 15 is needed for the differential test and is not in {POSTGRES_BIN}: install postgresql-15 (scripts/test does)"
-        );
-        Self::start_from(Path::new(POSTGRES_BIN))
+        let programs = postgres_bin();
+        ensure!(programs.join("initdb").exists(), "PostgreSQL 15 is not in {}: run scripts/lib/setup --tests", programs.display());
+        Self::start_from(&programs)
     }
 
     /// The same with the programs of another release.

@@ -1,6 +1,5 @@
 //! One server, with a session that runs the parts of pieces.
 
-use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -10,7 +9,7 @@ use super::client::{Answer, Client, Failure};
 use super::list::Piece;
 use super::text::{Numbers, written};
 use crate::differential::corpus::Statement;
-use crate::differential::servers::{DATABASE, POSTGRES_BIN, USER};
+use crate::differential::servers::{DATABASE, USER, postgres_bin};
 
 /// Rows that are made and copied at once.
 const CHUNK_ROWS: i64 = 200_000;
@@ -167,7 +166,7 @@ impl Server {
     fn program(&self, command: &str, limit: Duration) -> Result<(Duration, Answer), Failure> {
         let (program, arguments) = command.split_once(' ').unwrap_or((command, ""));
         let mut command = Command::new("timeout");
-        command.arg(limit.as_secs().max(1).to_string()).arg(Path::new(POSTGRES_BIN).join(program)).args(arguments.split_whitespace());
+        command.arg(limit.as_secs().max(1).to_string()).arg(postgres_bin().join(program)).args(arguments.split_whitespace());
         command.env("PGHOST", "127.0.0.1").env("PGPORT", self.port.to_string()).env("PGUSER", USER).env("PGDATABASE", DATABASE);
         let began = Instant::now();
         let output = command.stdin(Stdio::null()).output()?;

@@ -17,6 +17,8 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, bail, ensure};
 
+use crate::differential::servers::postgres_bin;
+
 /// Stands between two steps in psql's output.
 const MARK: &str = "=-=-= step ";
 
@@ -97,7 +99,7 @@ pub fn run(port: u16, database: &str, steps: &[Step]) -> anyhow::Result<Vec<Stri
     std::fs::write(input.path(), script)?;
     let output = tempfile::NamedTempFile::new()?;
     // One file for both streams: psql flushes the one before it writes to the other, so the order is kept.
-    let status = Command::new("psql")
+    let status = Command::new(postgres_bin().join("psql"))
         .args(["-X", "-q", "-h", "127.0.0.1", "-p", &port.to_string(), "-U", "root", "-d", database])
         .env("PGTZ", "UTC")
         .env("LC_ALL", "C")
@@ -106,7 +108,7 @@ pub fn run(port: u16, database: &str, steps: &[Step]) -> anyhow::Result<Vec<Stri
         .stdout(append(output.path())?)
         .stderr(append(output.path())?)
         .status()
-        .context("psql 15 is needed (package postgresql-client-15)")?;
+        .context("psql 15 is needed: run scripts/lib/setup --tests")?;
     let text = String::from_utf8_lossy(&std::fs::read(output.path())?).into_owned();
     ensure!(status.success(), "psql ended with {status}: {text}");
     let mut printed = vec![String::new(); steps.len()];

@@ -14,7 +14,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
-use crate::differential::servers::{DATABASE, POSTGRES_BIN, USER};
+use crate::differential::servers::{DATABASE, USER, postgres_bin};
 use crate::wire::{self, Answer, Raw};
 
 pub const EXCHANGE_DUMPS: &str = "\\exchange dumps";
@@ -168,7 +168,7 @@ impl Server {
 
     fn run_client(&self, program: &str, arguments: &[&str]) -> End {
         let url = format!("postgresql://{USER}@127.0.0.1:{}/{DATABASE}", self.port);
-        match Command::new(Path::new(POSTGRES_BIN).join(program)).args(arguments).args(["--dbname", &url]).output() {
+        match Command::new(postgres_bin().join(program)).args(arguments).args(["--dbname", &url]).output() {
             Ok(output) if output.status.success() => End::Complete(program.to_owned()),
             Ok(output) => {
                 let text = String::from_utf8_lossy(&output.stderr);
