@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 
-use super::case::Case;
+use super::case::{Case, has_whole_row};
 use super::generator::Generator;
 use super::schema::Schema;
 use super::server::{EXCHANGE_DUMPS, End, Reply, Server};
@@ -92,14 +92,11 @@ fn words(script: &str) -> BTreeSet<String> {
     let outside_literals = script.split('\'').step_by(2);
     let tokens: Vec<&str> = outside_literals.flat_map(|text| text.split(|c: char| c.is_whitespace() || "(),:[]".contains(c))).collect();
     let is_common = |word: &str| COMMON_WORDS.split(' ').any(|common| common == word) || TYPES.iter().any(|of| of.name == word);
-    let is_alias = |word: &str| word.strip_prefix('x').is_some_and(|number| number.parse::<u32>().is_ok());
-    let mut words = BTreeSet::new();
-    for (n, token) in tokens.iter().copied().enumerate() {
-        if token.ends_with(".*") || is_alias(token) && tokens[..n].contains(&token) {
-            words.insert("(whole row)".to_owned());
-        } else if token.starts_with('t') && token.get(2..4) == Some("_p") {
+    let mut words = BTreeSet::from_iter(has_whole_row(script).then(|| "(whole row)".to_owned()));
+    for token in tokens {
+        if token.starts_with('t') && token.get(2..4) == Some("_p") {
             words.insert("(partition)".to_owned());
-        } else if token.len() > 1 && !token.contains(|c: char| c.is_ascii_digit()) && !is_common(token) {
+        } else if token.len() > 1 && !token.ends_with(".*") && !token.contains(|c: char| c.is_ascii_digit()) && !is_common(token) {
             words.insert(token.to_owned());
         }
     }

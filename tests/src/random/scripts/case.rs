@@ -2,6 +2,8 @@
 //!
 //! A case leaves the schema as it found it, unless it says otherwise: it ends in a rollback, or works on the table `scratch`.
 
+use std::collections::BTreeSet;
+
 use super::generator::{Generator, Scope, Value};
 use super::relation::table_scope;
 use super::schema::{TIME_ZONES, Table};
@@ -36,6 +38,20 @@ const CATALOG_QUERIES: [&str; 4] = [
     "select relname, relrowsecurity, pg_get_expr(relpartbound, oid), (select count(*) from pg_policy where polrelid = c.oid) \
      from pg_class c where relnamespace = 's'::regnamespace and relkind in ('r', 'p')",
 ];
+
+/// Whether a query refers to a whole row: by `x1.*`, or by an alias that it has both declared and used without a column.
+pub fn has_whole_row(query: &str) -> bool {
+    let outside_literals = query.split('\'').step_by(2);
+    let tokens = outside_literals.flat_map(|text| text.split(|c: char| c.is_whitespace() || "(),:[]".contains(c)));
+    let is_alias = |word: &str| word.strip_prefix('x').is_some_and(|number| number.parse::<u32>().is_ok());
+    let mut aliases = BTreeSet::new();
+    for token in tokens {
+        if token.ends_with(".*") || is_alias(token) && !aliases.insert(token) {
+            return true;
+        }
+    }
+    false
+}
 
 /// Steps of which the shrinker may remove any.
 fn steps(steps: Vec<Piece>) -> Piece {
@@ -133,8 +149,10 @@ impl Generator<'_> {
         let name = self.dice.among(words.filter(is_name)).unwrap_or("o1");
         let table = self.dice.among(self.schema.tables.iter().filter(|table| definition.contains(&table.name) && table.size() <= 300));
         let Some(Table { name: table, columns, .. }) = table else { return self.setting() };
+        // Since 15.20, PostgreSQL refuses a default if a view depends on the row type, which an expression over whole rows can cause.
+        let default = if has_whole_row(definition) { "" } else { " default 7" };
         match self.dice.below(9) {
-            0..=3 => format!("alter table {table} add column {name} int4 default 7").into(),
+            0..=3 => format!("alter table {table} add column {name} int4{default}").into(),
             4 => format!("alter table {table} rename column {} to {name}", self.dice.pick(columns).name).into(),
             5 => format!("alter table {table} rename to {}\ncreate table {table} (id int4)", self.name("renamed")).into(),
             6 => "set local search_path = public, pg_catalog".into(),
