@@ -59,7 +59,7 @@ insert into paths values (''), ('a'), ('A'), ('a.b'), ('a.bc'), ('a.b.c'), ('a.b
 insert into paths values ('a.b');
 select p from paths order by p;
 select p from paths where p > 'a' and p <= 'a_b.c' order by p desc;
-select x.p, y.p, ltree_cmp(x.p, y.p), x.p < y.p, x.p @> y.p, x.p ^<@ y.p from paths x, paths y order by 1, 2;
+select x.p, y.p, sign(ltree_cmp(x.p, y.p)), x.p < y.p, x.p @> y.p, x.p ^<@ y.p from paths x, paths y order by 1, 2;
 select q, array(select p from paths where p ~ q::lquery order by p) from unnest(array['*', '*{0}', '*{2}', 'a.*', '*.c', 'a.b{1,}.c', 'a@.*{,1}',
   'a*', '!a.*', '!a|b{2}', '*.!c{,}', 'b%.*', 'a_b%*.*', '*.ä@', 'a.b*{,2}.*{1}']) with ordinality u (q, n) order by n;
 select q, array(select p from paths where p @ q::ltxtquery order by p)

@@ -170,7 +170,7 @@ insert into seat values (1, 'red', 'x') on conflict (id) do update set note = ex
 insert into seat values (2, 'blue', 'x') on conflict (id) do update set note = excluded.note;
 insert into seat values (1, 'blue', 'x') on conflict (id) do update set room = excluded.room;
 insert into seat values (1, 'blue', 'x') on conflict (id) do update set room = (select name from room where keeper = 'p_ann' order by name limit 1), note = seat.note || excluded.note returning *;
-insert into seat values (2, 'blue', 'x') on conflict (id) do update set note = excluded.note where seat.note = 'z';
+insert into seat values (1, 'blue', 'x') on conflict (id) do update set note = excluded.note where seat.note = 'z';
 insert into seat values (4, 'blue', 'new') on conflict (id) do update set note = excluded.note returning *;
 insert into seat values (5, 'green', 'new') on conflict (id) do update set note = excluded.note;
 merge into seat using (values (1)) s(k) on id = k when matched then update set note = note || '!';

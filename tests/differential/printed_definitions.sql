@@ -51,7 +51,8 @@ alter table sampled alter a set (n_distinct = 1, n_distinct = 2);
 alter table sampled alter missing set (n_distinct = 1);
 alter table sampled alter b type bigint;
 analyze sampled;
-select attname, attoptions, n_distinct from pg_attribute join pg_stats using (attname) where attrelid = 'sampled'::regclass and tablename = 'sampled' order by 1;
+-- Since 15.20, PostgreSQL keeps the version of a column among its options.
+select attname, array(select o from unnest(attoptions) o where o !~ '^pg_attver=') as options, n_distinct from pg_attribute join pg_stats using (attname) where attrelid = 'sampled'::regclass and tablename = 'sampled' order by 1;
 
 -- A partition has its own statistics target, options and storage.
 create table parted (k int, v text) partition by list (k);
@@ -69,7 +70,7 @@ alter table parted attach partition parted_5 for values in (5);
 create index on parted (v, v desc);
 select indexname from pg_indexes where tablename like 'parted%' order by 1;
 alter table parted detach partition parted_1;
-select relname, attname, attstattarget, attoptions, attstorage from pg_attribute join pg_class c on c.oid = attrelid where relname like 'parted%' and relkind in ('r', 'p') and attnum > 0 order by 1, 2;
+select relname, attname, attstattarget, array(select o from unnest(attoptions) o where o !~ '^pg_attver=') as options, attstorage from pg_attribute join pg_class c on c.oid = attrelid where relname like 'parted%' and relkind in ('r', 'p') and attnum > 0 order by 1, 2;
 
 -- Collations and operator classes of types.
 create domain code as text collate "C" check (value <> '');

@@ -299,7 +299,7 @@ create view st_shapes as select row(1, 2)::st_shape as r, '(1,2)'::st_shape as l
 alter table st_shape add column c int;
 alter table st_shape drop column a;
 select * from st_shapes;
-alter table st_shape add column d serial;
+alter table st_shape add column d int;
 select * from st_shapes;
 
 -- Values that were stored before ADD ATTRIBUTE are equal to newer ones, in keys too.

@@ -38,7 +38,6 @@ create operator #%# (rightarg = text, function = twice);
 create operator #%# (rightarg = setof int, function = twice);
 create operator #%# (rightarg = int, function = twice, commutator = #%#);
 create operator #%# (leftarg = int, rightarg = int, function = int4pl, hashes);
-create operator #%# (leftarg = int, rightarg = int, function = int4eq, negator = #%#);
 create operator #%# (leftarg = int, rightarg = int, function = int4eq, restrict = nothing);
 alter operator === (int, int) set (restrict = scalarltsel, join = none);
 alter operator === (int, int) set (leftarg = int);

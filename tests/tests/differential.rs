@@ -7,6 +7,9 @@
 //! `tests/differential/tables` has templates with tables of operands, which give most of the statements. They are sent many at a time and not described first;
 //! what is known of them stands in a `KNOWN.txt` of their own.
 //!
+//! The server is one pinned build (`servers::postgres_bin`), and these files must also pass with Debian's newest (`scripts/verify postgresql`).
+//! A statement that the two answer differently belongs in `tests/differential/pg15_20`, whose answers are recorded (`differential/recorded.rs`).
+//!
 //! Each file is a test with servers of its own: `scripts/test differential::files::scripts::joins`. `differential/files.rs` lists them.
 //! With `MERIDIAN_TEST_THREE_NODES=1`, three nodes answer the files for PostgreSQL 15 (`differential/cluster.rs`).
 
@@ -16,6 +19,8 @@ mod cluster;
 mod files;
 #[path = "differential/notifications.rs"]
 mod notifications;
+#[path = "differential/recorded.rs"]
+mod recorded;
 #[path = "differential/release_18.rs"]
 mod release_18;
 
@@ -157,6 +162,20 @@ fn every_listed_difference_has_its_statement() -> anyhow::Result<()> {
         ensure!(known.is_empty(), "listed differences that no statement shows any more: {:#?}", known.keys());
     }
     ensure!(count >= STATEMENTS_MIN, "only {count} statements");
+    Ok(())
+}
+
+/// PostgreSQL refuses this since 15.20, to protect its stored rows.
+#[test]
+fn a_column_with_a_default_is_added_below_a_view_of_the_row_type() -> anyhow::Result<()> {
+    let meridian = Meridian::start()?;
+    let answer = Client::connect(meridian.port, USER, DATABASE)?.simple(
+        "CREATE TABLE shape (a int); INSERT INTO shape VALUES (1);
+         CREATE VIEW shapes AS SELECT row(2)::shape AS built, '(3)'::shape AS written, (array[shape])[1] AS whole FROM shape;
+         ALTER TABLE shape ADD b serial; ALTER TABLE shape ADD c int DEFAULT 7;
+         SELECT concat_ws(' ', built, written, whole) FROM shapes",
+    )?;
+    ensure!(answer.rows == [[Some("(2,,) (3,,) (1,1,7)".to_owned())]], "{answer:?}");
     Ok(())
 }
 

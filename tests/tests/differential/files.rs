@@ -1,6 +1,7 @@
 //! One test for each file of `tests/differential`. A file that is missing from its list fails `every_file_is_listed`.
 
-use super::{Kind, answers_as_postgresql_15, release_18, stem, three_nodes_answer_as_postgresql_15};
+use super::recorded::{PG15_20, PG18};
+use super::{Kind, answers_as_postgresql_15, stem, three_nodes_answer_as_postgresql_15};
 
 /// A module with one test for each name. `$files` finds the files on disk, and `$run` runs one by its name.
 macro_rules! file_tests {
@@ -37,8 +38,9 @@ file_tests! {
     locale_partitions locale_sql_ascii loops ltree merge_inheritance merge_moved_rows migrations modifiers_and_order network newer_function_names
     nondeterministic_keys notations_and_types number_limits numbers old_dumps once output_and_input_forms overridden_functions padded_attributes page_writes
     parameter_places parameter_types partition_column_order partition_foreign_keys partition_keys_dropped partitions patterns plans publications
-    point_statements policies policies_by_reads prepared_literals printed_definitions printed_table_functions properties queue ranges rare_conversions
-    record_types regression repartitioned_joins rewritten_forms rights routine_dependencies routine_names_and_modifiers routines routines_in_indexes row_changed_once
+    point_statements policies policies_by_reads prepared_literals printed_definitions printed_table_functions privilege_boundaries
+    properties queue ranges rare_conversions record_types regression repartitioned_joins rewritten_forms rights
+    routine_dependencies routine_names_and_modifiers routines routines_in_indexes row_changed_once
     row_in savepoints schema search sequences settings_within_statements shapes small_conversions sort_operators sql_json_names stored
     stored_collations strings subqueries subquery_operators system_columns table_options table_statistics tablefunc templates
     temporary_routines triggers triggers_and_keys triggers_catalog triggers_order triggers_reentrant type_collations user_casts
@@ -51,7 +53,12 @@ file_tests! {
 }
 
 file_tests! {
-    pg18, release_18::scripts(), release_18::answers_as_postgresql_18;
+    pg15_20, PG15_20.scripts(), |name| PG15_20.ensure_same_answers(name);
+    cast_privileges function_limits owned_objects restricted_operations role_changes type_usage unsafe_definitions upsert_visibility
+}
+
+file_tests! {
+    pg18, PG18.scripts(), |name| PG18.ensure_same_answers(name);
     catalog changed_results constraints_of_18 functions infinite_intervals maintain_privilege merge_returning number_syntax
     partition_constraints period_locks printed_json role_grant_options sql_json_constructors sql_json_queries sql_json_table
     stricter_rules value_functions vectors virtual_columns

@@ -1,59 +1,9 @@
-//! `tests/differential/pg18/*.sql`: SQL and catalogs that PostgreSQL 15 lacks, compared with the recorded answers of PostgreSQL 18.
-//!
-//! Debian 12 has no PostgreSQL 18, so its answers are kept beside each file, one line for a statement.
-//! `RECORD_FROM=DIR`, with the directory of its `initdb`, writes them again before the comparison.
+//! What `postgresql_version = 18` changes, where recorded answers (`recorded.rs`) cannot show it.
 
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
-
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use meridian_tests::differential::client::Client;
-use meridian_tests::differential::compare::Outcome;
-use meridian_tests::differential::corpus;
-use meridian_tests::differential::servers::{DATABASE, Meridian, Postgres, USER};
+use meridian_tests::differential::servers::{DATABASE, Meridian, USER};
 use tokio_postgres::NoTls;
-
-use super::{Side, Tally, compare, database_options, directory, files};
-
-/// A checksum of a statement, with its description and its result.
-type Recorded = (u32, [Outcome; 2]);
-
-pub(super) fn scripts() -> Result<Vec<PathBuf>> {
-    files(&directory().join("pg18"), "sql")
-}
-
-pub(super) fn answers_as_postgresql_18(name: &str) -> Result<()> {
-    let file = directory().join(format!("pg18/{name}.sql"));
-    let (text, answers) = (std::fs::read_to_string(&file)?, file.with_extension("jsonl"));
-    if let Some(programs) = std::env::var_os("RECORD_FROM") {
-        let postgres = Postgres::start_from(Path::new(&programs))?;
-        let lines: Result<Vec<String>, _> = run(postgres.port, name, &text)?.iter().map(serde_json::to_string).collect();
-        std::fs::write(&answers, lines?.join("\n") + "\n")?;
-    }
-    let meridian = Meridian::start()?;
-    let set = Client::connect(meridian.port, USER, DATABASE)?.simple("ALTER SYSTEM SET postgresql_version = 18")?;
-    ensure!(set.error.is_none(), "{:?}", set.error);
-    let recorded = std::fs::read_to_string(&answers).with_context(|| format!("reading {}", answers.display()))?;
-    let theirs: Vec<Recorded> = recorded.lines().map(serde_json::from_str).collect::<Result<_, _>>()?;
-    let ours = run(meridian.port, name, &text)?;
-    ensure!(!ours.is_empty(), "no statements in {}", file.display());
-    ensure!(theirs.iter().map(|one| one.0).eq(ours.iter().map(|one| one.0)), "{name}.sql has changed: record its answers again");
-    let mut tally = Tally::default();
-    for ((statement, theirs), ours) in corpus::statements(&text).iter().zip(theirs).zip(ours) {
-        tally.count(compare(&theirs.1, &ours.1, statement), None, &format!("pg18/{name}.sql:{}: {}", statement.line, statement.sql));
-    }
-    ensure!(tally.failed == 0, "{} differences:\n{}", tally.failed, tally.failures);
-    Ok(())
-}
-
-/// Runs a file in a new database.
-fn run(port: u16, name: &str, text: &str) -> Result<Vec<Recorded>> {
-    let database = format!("d_{name}");
-    let answer = Client::connect(port, USER, DATABASE)?.simple(&format!("CREATE DATABASE {database}{}", database_options(text)))?;
-    ensure!(answer.error.is_none(), "creating {database} on port {port}: {:?}", answer.error);
-    let mut side = Side { port, database, sessions: BTreeMap::new() };
-    Ok(corpus::statements(text).iter().map(|statement| (crc32fast::hash(statement.sql.as_bytes()), side.ask(statement))).collect())
-}
 
 #[test]
 fn a_view_keeps_the_catalog_columns_of_the_release_it_was_written_for() -> Result<()> {

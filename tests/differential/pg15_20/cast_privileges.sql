@@ -1,0 +1,21 @@
+-- A cast function that is called implicitly needs EXECUTE.
+create role caller;
+create type shade as enum ('dark');
+create function shade_json(shade) returns json language sql as $$select '"by cast"'::json$$;
+create cast (shade as json) with function shade_json(shade);
+revoke execute on function shade_json from public;
+set role caller;
+select 'dark'::shade::json;
+select to_json('dark'::shade);
+select to_jsonb('dark'::shade);
+select to_json(array['dark'::shade]);
+select row_to_json(r) from (select 'dark'::shade as s) r;
+select json_build_object('a', 'dark'::shade);
+select jsonb_build_array('dark'::shade);
+select json_agg('dark'::shade);
+select jsonb_object_agg('a', 'dark'::shade);
+reset role;
+grant execute on function shade_json to caller;
+set role caller;
+select to_json('dark'::shade);
+reset role;

@@ -1,0 +1,23 @@
+-- Code that runs as an object's owner during maintenance creates nothing in the caller's temporary schema.
+create role author;
+grant create on schema public to author;
+set role author;
+create table command (sql text);
+insert into command values ('select');
+create function run_command() returns int language plpgsql as 'begin execute (select sql from public.command); return 1; end';
+create materialized view runs as select run_command() with no data;
+reset role;
+update command set sql = 'create temporary table made (a int)';
+refresh materialized view runs;
+update command set sql = 'create type pg_temp.made_composite as (a int)';
+refresh materialized view runs;
+update command set sql = 'create type pg_temp.made_enum as enum ()';
+refresh materialized view runs;
+update command set sql = 'create domain pg_temp.made_domain as int';
+refresh materialized view runs;
+update command set sql = 'create type pg_temp.made_range as range (subtype = int)';
+refresh materialized view runs;
+update command set sql = 'create type made_ranges as range (subtype = int, multirange_type_name = pg_temp.made_multirange)';
+refresh materialized view runs;
+update command set sql = 'create domain made_permanent as int';
+refresh materialized view runs;
