@@ -3,6 +3,8 @@
 //! `scripts/verify upgrade` does the second with the binary of the release before, under load. Here today's binary stands for it: a debug build does not go
 //! beyond `MERIDIAN_NEWEST_VERSION`.
 
+mod fixtures;
+mod release_1b254b77;
 mod release_1b53b990;
 
 use std::path::{Path, PathBuf};
