@@ -86,6 +86,8 @@ pub struct Node {
     /// SQL as it serves it.
     pub database: Arc<Database>,
     queue: Arc<ReplicateQueue>,
+    /// The voters of a range whose zone names none.
+    pub(crate) replication_factor: usize,
     /// The node's tasks: aborting them ends it.
     pub tasks: TaskGroup,
 }
@@ -153,7 +155,8 @@ impl Node {
         }
         meridian_sql::session::upkeep::start(&database, &on.tasks);
         meridian_sql::session::logical_replication::start(&database, Arc::new(crate::changes::client::NetworkConnector), &on.tasks);
-        Ok(Node { identity, store, registry, kv, database, queue, tasks: on.tasks })
+        let replication_factor = on.placement.policy.replication_factor;
+        Ok(Node { identity, store, registry, kv, database, queue, replication_factor, tasks: on.tasks })
     }
 
     /// This node.

@@ -11,6 +11,7 @@
 //!   sampler          turns this node's metrics into one sample every five seconds
 //!   history          the last hour of samples
 //!   monitor          exchanges reports and samples with the other nodes
+//!   shortfalls       what under-replicated and misplaced ranges lack, by table
 //!   overview         the cluster as the health page shows it
 //!   problems         a sentence for each problem in an overview
 //! ```
@@ -18,7 +19,7 @@
 //! **Rights.** Statements, sessions, tables and ranges come from SQL that runs as the logged-in role, so the role's privileges apply unchanged.
 //! Node health and history are for superusers and members of `pg_monitor`. The browser never sends SQL.
 //!
-//! **Without a majority** the overview and the history still work: they read memory and ask peers with a deadline, and never read the catalog.
+//! **Without a majority** the overview and the history still work: they read memory and ask peers with a deadline, and use only the cached catalog.
 
 mod assets;
 mod authentication;
@@ -31,6 +32,7 @@ mod problems;
 mod queries;
 mod routes;
 mod sampler;
+mod shortfalls;
 mod sql;
 
 use std::net::IpAddr;

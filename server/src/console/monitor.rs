@@ -25,6 +25,7 @@ use tokio::time::Instant;
 
 use super::history::{HISTORY_SECONDS, History, Point, SAMPLE_SECONDS, Sample, cluster_points};
 use super::sampler::{self, Gauges};
+use super::shortfalls::{self, Shortfall};
 use crate::http::NodeStatus;
 use crate::node::Node;
 
@@ -58,6 +59,8 @@ pub(super) struct Report {
     pub ranges_moving: u64,
     /// Those whose replicas or lease violate their table's placement.
     pub ranges_misplaced: u64,
+    /// What the under-replicated and the misplaced ones lack.
+    pub shortfalls: Vec<Shortfall>,
     /// By peer id.
     pub round_trips_ms: BTreeMap<u32, f64>,
 }
@@ -178,6 +181,7 @@ impl Monitor {
             ranges_underreplicated: placement.under_replicated,
             ranges_moving: placement.changing.max(placement.over_replicated),
             ranges_misplaced: placement.misplaced,
+            shortfalls: if placement.under_replicated + placement.misplaced > 0 { shortfalls::of_node(&self.node) } else { Vec::new() },
             round_trips_ms,
         }
     }

@@ -5,6 +5,7 @@ use serde::Serialize;
 
 use super::monitor::Report;
 use super::overview::{NodeView, Overview, Reachability};
+use super::shortfalls::{self, Kind};
 
 /// A disk is slow when its syncs take this long on average.
 const SLOW_SYNC_MS: f64 = 100.0;
@@ -31,6 +32,8 @@ pub(super) struct Problem {
     /// The node that the problem is about.
     pub node: Option<u32>,
     pub text: String,
+    /// Further sentences, such as one for each group of affected tables.
+    pub details: Vec<String>,
     pub advice: &'static str,
 }
 
@@ -43,7 +46,7 @@ pub(super) fn find(overview: &Overview) -> Vec<Problem> {
             None => format!("Node {}", node.id),
         };
         let mut add = |severity: Severity, predicate: String, advice: &'static str| {
-            problems.push(Problem { severity, node: Some(node.id), text: format!("{name} {predicate}."), advice });
+            problems.push(Problem { severity, node: Some(node.id), text: format!("{name} {predicate}."), details: Vec::new(), advice });
         };
         of_membership(node, &mut add);
         of_disk(node, &mut add);
@@ -72,6 +75,7 @@ fn lost_majority(overview: &Overview) -> Option<Problem> {
         severity: Severity::Critical,
         node: None,
         text: format!("The majority is lost: node {} reaches only {up} of {all} nodes, including itself.", overview.here),
+        details: Vec::new(),
         advice: "Ranges without a majority of their replicas serve no reads or writes. Start the missing nodes, or repair the network.",
     })
 }
@@ -181,6 +185,7 @@ fn leaderless_ranges(overview: &Overview) -> Option<Problem> {
         severity: Severity::Critical,
         node: None,
         text: format!("There is no leader for at least {}.", count(most, "range")),
+        details: Vec::new(),
         advice: "Statements that need them wait. A majority of their replicas is down or cut off: bring those nodes back.",
     })
 }
@@ -190,33 +195,36 @@ fn stale_archive(overview: &Overview) -> Option<Problem> {
         severity: Severity::Warning,
         node: None,
         text: format!("The backup archive lacks the last {}.", count(age / 60, "minute")),
+        details: Vec::new(),
         advice: "Its first full backup may still be running. Otherwise meridian backup archive status shows the error.",
     })
 }
 
 fn of_ranges(overview: &Overview) -> Vec<Problem> {
-    let total = |field: fn(&Report) -> u64| -> u64 {
-        overview.nodes.iter().filter_map(|node| node.report.as_ref()).map(field).fold(0, u64::saturating_add)
+    let reports = || overview.nodes.iter().filter_map(|node| node.report.as_ref());
+    let problem = |kind: Kind, field: fn(&Report) -> u64, what: &str, advice: &'static str| {
+        let ranges = reports().map(field).fold(0, u64::saturating_add);
+        (ranges > 0).then(|| Problem {
+            severity: Severity::Warning,
+            node: None,
+            text: format!("{what} for {}.", count(ranges, "range")),
+            details: shortfalls::sentences(reports().flat_map(|report| &report.shortfalls).filter(|shortfall| shortfall.kind == kind)),
+            advice,
+        })
     };
-    let findings = [
-        (
-            total(|report| report.ranges_underreplicated),
-            "Too few replicas are on healthy nodes",
-            "They tolerate fewer failures until those nodes recover or other nodes get the replicas.",
-        ),
-        (
-            total(|report| report.ranges_misplaced),
-            "Replicas or leases are outside their configured regions",
-            "If this lasts, a region has too few nodes.",
-        ),
-    ];
-    let problem = |(ranges, what, advice): (u64, &str, &'static str)| Problem {
-        severity: Severity::Warning,
-        node: None,
-        text: format!("{what} for {}.", count(ranges, "range")),
-        advice,
-    };
-    findings.into_iter().filter(|(ranges, ..)| *ranges > 0).map(problem).collect()
+    let underreplicated = problem(
+        Kind::Underreplicated,
+        |report| report.ranges_underreplicated,
+        "Too few replicas are on healthy nodes",
+        "They tolerate fewer failures until those nodes recover or other nodes get the replicas.",
+    );
+    let misplaced = problem(
+        Kind::Misplaced,
+        |report| report.ranges_misplaced,
+        "Replicas or leases are outside their configured regions",
+        "If this lasts, add nodes there, or ask for less with CONFIGURE ZONE.",
+    );
+    underreplicated.into_iter().chain(misplaced).collect()
 }
 
 fn count(number: u64, noun: &str) -> String {

@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 
-/// Tables whose size is measured: the largest by estimated rows. Measuring reads up to 8 MiB of each index.
+/// Tables whose size is measured: the largest by estimated rows. Measuring reads 256 KiB of each analyzed index.
 const TABLES_MEASURED_MAX: usize = 100;
 /// Statements that are listed: those with the most total time.
 const STATEMENTS_MAX: usize = 200;

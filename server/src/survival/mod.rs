@@ -15,6 +15,7 @@ use meridian_replication::registry::Registry;
 use meridian_replication::span_config::SYSTEM_END;
 use meridian_replication::transport::{Service, Transport as _, TransportError};
 use meridian_sql::catalog::colocation::table_spans;
+use meridian_sql::catalog::descriptor::RelationDescriptor;
 use meridian_sql::catalog::snapshot::CatalogSnapshot;
 use meridian_sql::functions::quote_ident;
 use meridian_sql::session::Database;
@@ -52,10 +53,14 @@ async fn read(database: &Database) -> Result<(Vec<RangeDescriptor>, Arc<CatalogS
 
 fn tables(catalog: &CatalogSnapshot) -> impl Iterator<Item = Subject> + '_ {
     catalog.relations.values().filter_map(|relation| {
-        let (database, schema) = (catalog.databases.get(&relation.database)?, catalog.schemas.get(&relation.schema)?);
-        let name = [&database.name, &schema.name, &relation.name].map(|part| quote_ident(part)).join(".");
-        Some(Subject { name: format!("table {name}"), is_table: true, spans: table_spans(relation.table()?) })
+        Some(Subject { name: table_name(catalog, relation)?, is_table: true, spans: table_spans(relation.table()?) })
     })
+}
+
+/// How reports name a table: `table shop.public.orders`.
+pub(crate) fn table_name(catalog: &CatalogSnapshot, relation: &RelationDescriptor) -> Option<String> {
+    let (database, schema) = (catalog.databases.get(&relation.database)?, catalog.schemas.get(&relation.schema)?);
+    Some(format!("table {}", [&database.name, &schema.name, &relation.name].map(|part| quote_ident(part)).join(".")))
 }
 
 /// Answers the request of [`print`].

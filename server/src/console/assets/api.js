@@ -3,7 +3,7 @@
 /** @typedef {{user: string, may_monitor: boolean, superuser: boolean}} Viewer */
 /** @typedef {{viewer: Viewer | null, insecure: boolean, asks_password: boolean, accepts_tokens: boolean}} SessionState */
 /** @typedef {"critical" | "warning" | "notice"} Severity */
-/** @typedef {{severity: Severity, text: string, advice: string, node?: number | null, code?: string, link?: string}} Problem */
+/** @typedef {{severity: Severity, text: string, details?: string[], advice: string, node?: number | null, code?: string, link?: string}} Problem */
 /** @typedef {{connections: number, memory_bytes: number, memory_budget_bytes: number, disk_free_bytes: number | null}} Gauges */
 /**
  * @typedef {object} Report

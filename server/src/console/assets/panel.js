@@ -76,9 +76,10 @@ export function bar(value, max) {
 /** @param {import("./api.js").Problem[]} problems */
 export function problemList(problems) {
   const labels = { critical: "Critical", warning: "Warning", notice: "Notice" };
-  const items = problems.map(({ severity, text, code, advice, link }) => {
-    const details = link && html("a", { href: link }, "Details");
-    const body = html("div", {}, html("strong", {}, text), code && html("code", {}, code), html("p", {}, advice, " ", details));
+  const items = problems.map(({ severity, text, details = [], code, advice, link }) => {
+    const more = link && html("a", { href: link }, "Details");
+    const lines = details.map((detail) => html("div", {}, detail));
+    const body = html("div", {}, html("strong", {}, text), lines, code && html("code", {}, code), html("p", {}, advice, " ", more));
     return html("li", {}, badge(severity, labels[severity]), body);
   });
   return items.length > 0 && html("ul", { class: "problems" }, items);
