@@ -5,16 +5,20 @@ mod browser;
 #[path = "console/rights.rs"]
 mod rights;
 
+use std::process::Command;
+
 use anyhow::{Context, Result, ensure};
 use browser::{Browser, LONG, http};
 use meridian_tests::differential::client::Client;
-use meridian_tests::process::{LocalCluster, Scratch, port, wait_until};
+use meridian_tests::process::{LocalCluster, Scratch, binary, port, wait_until};
 use meridian_tests::wire::{Raw, query};
 use serde_json::Value;
 
 /// The first port of three nodes, ten for each.
 const CLUSTER: u16 = 880;
 const DRIVER: u16 = 914;
+const DEMO_CLUSTER: u16 = 270;
+const DEMO_DRIVER: u16 = 295;
 /// A statement whose text would add an element to a page that took it for HTML.
 const MARKUP: &str = r#"UPDATE "<script>" SET "<img src=x>" = 1 WHERE id = 1"#;
 
@@ -48,6 +52,36 @@ fn an_operator_diagnoses_a_cluster() -> Result<()> {
     the_data_page_shows_tables_and_ranges(&browser)?;
     a_failing_job_is_shown_and_paused(&browser, &mut client)?;
     a_lost_majority_is_shown(&browser, &cluster)?;
+    browser.ensure_no_errors()
+}
+
+/// The cluster that `scripts/cluster` starts, with its distances.
+#[test]
+fn the_demo_is_healthy_and_a_placement_warning_names_its_table() -> Result<()> {
+    let scratch = Scratch::new("console-demo")?;
+    let cluster = LocalCluster::up(&scratch.path().join("c"), port(DEMO_CLUSTER), &["--sample-data"])?;
+    let mut client = Client::connect(port(DEMO_CLUSTER), "root", "defaultdb")?;
+    let browser = Browser::start(scratch.path(), port(DEMO_DRIVER))?;
+    browser.open(&format!("http://127.0.0.1:{}/", cluster.http_port(1)))?;
+    browser.wait_for(&["The cluster is healthy", "3 of 3 nodes up", "survives the loss of any one region"])?;
+
+    let backup = Command::new(binary()).args(["backup", "create", "--to", "demo", "--url", &cluster.url(2)]).output()?;
+    ensure!(backup.status.success(), "{}", String::from_utf8_lossy(&backup.stderr));
+    ensure!(scratch.path().join("c/backups/demo").is_dir());
+
+    run(&mut client, "CREATE TABLE visits (id serial PRIMARY KEY)")?;
+    run(
+        &mut client,
+        r#"ALTER TABLE visits CONFIGURE ZONE USING num_replicas = 5, num_voters = 5, voter_constraints = '{"+region=eu-west": 2}'"#,
+    )?;
+    browser.wait_for(&[
+        "2 problems need attention",
+        "Ranges of table defaultdb.public.visits have 3 of 5 voters on healthy nodes.",
+        "Ranges of table defaultdb.public.visits have 1 of 2 voters on nodes with +region=eu-west.",
+    ])?;
+    // The table and its sequence now follow the database's zone.
+    run(&mut client, "ALTER TABLE visits CONFIGURE ZONE DISCARD")?;
+    browser.wait_for(&["The cluster is healthy"])?;
     browser.ensure_no_errors()
 }
 

@@ -324,6 +324,11 @@ async fn start_all(mut state: ClusterState, fresh: bool, sample_data: bool) -> R
     print!("{}", wait::table(&state).await);
     let origin = if state.secure { "https://localhost" } else { "http://127.0.0.1" };
     println!("\nconsole:       {origin}:{}{}", state.nodes[0].http_port, crate::console::PATH);
+    if state.secure {
+        println!("log in there:  as root, once it has a password: psql '{url}' -c '\\password root'");
+        println!("               the browser must trust {}", tls_paths(&state.certs_dir()).authority.display());
+    }
+    println!("back it up:    meridian backup create --to demo --url '{url}'");
     println!("connect with:  psql '{url}'\nend it with:   meridian cluster down --dir '{}'", state.dir.display());
     Ok(())
 }

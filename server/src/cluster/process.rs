@@ -16,12 +16,15 @@ pub fn start(state: &mut ClusterState, at: usize) -> Result<()> {
     let join: Vec<String> = state.nodes.iter().filter(|n| n.number != state.nodes[at].number).map(NodeEntry::rpc_address).collect();
     let node = &state.nodes[at];
     std::fs::create_dir_all(&node.data_dir)?;
+    std::fs::create_dir_all(state.backup_dir())?;
     let log = std::fs::OpenOptions::new().create(true).append(true).open(&node.log).with_context(|| node.log.display().to_string())?;
     let mut command = Command::new(std::env::current_exe()?);
     command
         .arg("start")
         .arg("--data-dir")
         .arg(&node.data_dir)
+        .arg("--backup-dir")
+        .arg(state.backup_dir())
         .args(["--listen", &format!("127.0.0.1:{}", node.sql_port)])
         .args(["--rpc-listen", &node.rpc_address()])
         .args(["--http", &format!("127.0.0.1:{}", node.http_port)])

@@ -19,6 +19,10 @@ use super::tour;
 
 /// One statement ends where a line does.
 const SAMPLE: &str = include_str!("sample.sql");
+/// What `SAMPLE` creates. A table's locality overrides the zone of its database, so each needs a zone of its own.
+const TABLES: [&str; 4] = ["TABLE customers", "TABLE products", "TABLE orders", "TABLE order_lines"];
+/// The voters of a range in the default cluster: one in each region.
+const VOTERS: usize = 3;
 /// The driver logs every notice, such as the advice to co-locate two tables.
 const NO_NOTICES: &str = "SET client_min_messages = error";
 /// The deadline for all attempts to load the shop and to wait for its placement.
@@ -70,10 +74,20 @@ impl Loader<'_> {
             _ => format!("ALTER DATABASE defaultdb ADD REGION IF NOT EXISTS {};\n", quote_ident(region)),
         };
         let regions: String = self.state.first_nodes().map(|node| node.region.as_str()).enumerate().map(add).collect();
-        for statement in regions.split_inclusive(";\n").chain(SAMPLE.split_inclusive(";\n")) {
+        let script = format!("{regions}{}BEGIN;\n{SAMPLE}{}COMMIT;\n", self.zones(&["DATABASE defaultdb"]), self.zones(&TABLES));
+        for statement in script.split_inclusive(";\n") {
             client.batch_execute(statement).await?;
         }
         Ok(())
+    }
+
+    /// The statements that fit these objects to three regions of one node each. A locality alone asks for three nodes in a region.
+    fn zones(&self, objects: &[&str]) -> String {
+        if self.state.nodes.len() != VOTERS || self.state.first_nodes().count() != VOTERS {
+            return String::new();
+        }
+        let zone = format!("num_replicas = {VOTERS}, num_voters = {VOTERS}, voter_constraints = '[]'");
+        objects.iter().map(|object| format!("ALTER {object} CONFIGURE ZONE USING {zone};\n")).collect()
     }
 
     fn classify(&self, error: &tokio_postgres::Error) -> Failure {

@@ -1,5 +1,4 @@
 -- A small shop, spread over regions: what scripts/cluster loads. Orders are stored with their customers, and products in every region.
-begin;
 create table customers (
     customer_id int primary key,
     name        text not null,
@@ -37,4 +36,3 @@ insert into orders (order_id, customer_id, ordered_on, total, crdb_region)
     group by o, customer_id, customers.crdb_region;
 insert into order_lines (order_id, line, product_id, quantity, crdb_region)
     select order_id, l, 1 + (order_id * 3 + l) % 50, 1 + (order_id + l) % 5, crdb_region from orders, generate_series(1, 3) l;
-commit;

@@ -84,6 +84,11 @@ impl ClusterState {
         self.dir.join("certs")
     }
 
+    /// The `--backup-dir` of all nodes.
+    pub(super) fn backup_dir(&self) -> PathBuf {
+        self.dir.join("backups")
+    }
+
     /// The URL by which root connects to a node.
     pub fn sql_url(&self, node: &NodeEntry) -> String {
         let certs = self.secure.then(|| self.certs_dir());

@@ -34,6 +34,8 @@ use crate::types::DataType;
 
 /// How long a schema change waits until the ranges of a new table are where its rows may be.
 const HOME_WITHIN: Duration = Duration::from_secs(60);
+/// The fewest voters that survive the loss of a region.
+const FEW_VOTERS: u32 = 3;
 
 /// What was wished for the tables that a transaction has changed since it last told, by their OIDs. The catalog and the rows of sequences have their storage ids there.
 #[derive(Clone, Debug, Default)]
@@ -236,10 +238,12 @@ fn of_all_sequences(catalog: &CatalogSnapshot) -> Wishes {
         for relation in catalog.relations.users_of(Used::Counters.key()) {
             let RelationKind::Sequence(sequence) = &relation.kind else { continue };
             zones.insert(sequence_key(relation.id).to_vec(), home_of(catalog, relation, sequence));
-            let Some(regions) = catalog.databases.get(&relation.database).and_then(|database| database.regions.as_ref()) else { continue };
+            let Some(database) = catalog.databases.get(&relation.database) else { continue };
+            let Some(regions) = &database.regions else { continue };
             let counting = Counters::of(relation).regions;
             for region in regions.all.iter().filter(|region| counting.contains(&region.number)) {
-                zones.entry(counters_prefix(relation.database, region.number)).or_insert_with(|| zone_of_counter(regions, &region.name));
+                let prefix = counters_prefix(relation.database, region.number);
+                zones.entry(prefix).or_insert_with(|| zone_of_counter(database, regions, &region.name));
             }
         }
         of_sequences(zones)
@@ -247,21 +251,36 @@ fn of_all_sequences(catalog: &CatalogSnapshot) -> Wishes {
 }
 
 fn home_of(catalog: &CatalogSnapshot, relation: &RelationDescriptor, sequence: &SequenceDescriptor) -> Zone {
-    let Some(regions) = catalog.databases.get(&relation.database).and_then(|database| database.regions.as_ref()) else {
-        return Zone::default();
-    };
+    let Some(database) = catalog.databases.get(&relation.database) else { return Zone::default() };
+    let Some(regions) = &database.regions else { return Zone::default() };
     let owner = sequence.owned_by.and_then(|(table, _)| catalog.relations.get(&table));
     let home = match owner.and_then(|owner| owner.locality.as_ref()) {
         Some(TableLocality::ByTable(Some(region))) => region,
         _ => &regions.primary,
     };
-    zone_of_counter(regions, home)
+    zone_of_counter(database, regions, home)
 }
 
-fn zone_of_counter(regions: &Regions, home: &str) -> Zone {
+fn zone_of_counter(database: &DatabaseDescriptor, regions: &Regions, home: &str) -> Zone {
     // Numbers are nobody's data and may be known everywhere. Nobody waits until one is replicated, so they outlive a region at no cost.
     let survives = regions.most_survivable();
-    Zone::at_home(&Regions { restricted: false, survives, ..regions.clone() }, home, false)
+    let zone = Zone::at_home(&Regions { restricted: false, survives, ..regions.clone() }, home, false);
+    if is_on_few_nodes(database) { with_three_voters(zone, regions, home) } else { zone }
+}
+
+/// Whether a database's zone asks for three voters in any regions, which suits a cluster with one node in each.
+fn is_on_few_nodes(database: &DatabaseDescriptor) -> bool {
+    database.zone.as_ref().is_some_and(|zone| zone.voters == Some(FEW_VOTERS) && zone.voter_constraints.as_ref().is_some_and(Vec::is_empty))
+}
+
+/// A zone of system data that needs one node in each region. The allocator still raises it to five voters if there are nodes for them.
+fn with_three_voters(zone: Zone, regions: &Regions, home: &str) -> Zone {
+    Zone {
+        replicas: Some(FEW_VOTERS.max(regions.all.len() as u32)),
+        voters: Some(FEW_VOTERS),
+        voter_constraints: Some(vec![Share { replicas: 1, constraints: vec![Constraint::region(home)] }]),
+        ..zone
+    }
 }
 
 /// Whether values of a table must not leave some region.
@@ -289,7 +308,11 @@ fn of_catalog(catalog: &CatalogSnapshot) -> Wishes {
     let Some(mut regions) = all else { return Wishes::new() };
     regions.survives = regions.most_survivable();
     let mut wishes = SpanConfig { end: catalog_end().to_vec(), ..SpanConfig::default() };
-    Zone::at_home(&regions, &regions.primary, true).apply(&mut wishes);
+    let mut zone = Zone::at_home(&regions, &regions.primary, true);
+    if catalog.databases.values().all(|database| database.regions.is_none() || is_on_few_nodes(database)) {
+        zone = with_three_voters(zone, &regions, &regions.primary);
+    }
+    zone.apply(&mut wishes);
     // With leases a gateway needs no replica for the present, and schema changes need not wait.
     wishes.closed_ahead = !catalog.forms.allows(meridian_storage::Version::GATEWAY_LEASES);
     Wishes::from([(table_prefix(CATALOG_STORAGE), wishes)])
