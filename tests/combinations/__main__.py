@@ -11,6 +11,7 @@ from pathlib import Path
 from .comparison import Servers, cluster_regions, compare
 from .generator import generate
 from .report import describe, replay_script
+from .seeds import parse_seeds
 from .shrink import shrink
 
 # The share of statements that may fail on both servers. A single seed can exceed it by chance, so a run may have
@@ -24,16 +25,6 @@ class SeedResult:
     statements: int
     shared_errors: int
     failure: str | None
-
-
-def parse_seeds(text: str) -> list[int]:
-    seeds: list[int] = []
-    for part in text.split(","):
-        first, _, last = part.partition("-")
-        if int(first) > int(last or first):
-            raise argparse.ArgumentTypeError(f"the range {part} is empty")
-        seeds += range(int(first), int(last or first) + 1)
-    return seeds
 
 
 def parse_arguments() -> argparse.Namespace:
