@@ -363,12 +363,20 @@ impl Drop for Server {
 pub struct LocalCluster {
     dir: PathBuf,
     base_port: u16,
+    /// Environment variables of its nodes.
+    env: Vec<(String, String)>,
 }
 
 impl LocalCluster {
     /// `cluster up` with these flags; returns when every range has its replicas.
     pub fn up(dir: &Path, base_port: u16, flags: &[&str]) -> Result<LocalCluster> {
-        let cluster = LocalCluster { dir: dir.to_owned(), base_port };
+        Self::up_with_env(dir, base_port, flags, &[])
+    }
+
+    /// The same with these environment variables for the nodes.
+    pub fn up_with_env(dir: &Path, base_port: u16, flags: &[&str], variables: &[(&str, &str)]) -> Result<LocalCluster> {
+        let env = variables.iter().map(|&(variable, value)| (variable.to_owned(), value.to_owned())).collect();
+        let cluster = LocalCluster { dir: dir.to_owned(), base_port, env };
         let port = base_port.to_string();
         let mut all = vec!["up", "--base-port", &port];
         all.extend(flags);
@@ -392,6 +400,7 @@ impl LocalCluster {
             .args(arguments)
             .arg("--dir")
             .arg(&self.dir)
+            .envs(self.env.iter().cloned())
             .env("MERIDIAN_LOG", std::env::var("MERIDIAN_LOG").unwrap_or("info".into()));
         command.stdin(Stdio::null()).output().context("running meridian cluster")
     }

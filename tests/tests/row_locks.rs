@@ -1,55 +1,55 @@
-//! `SELECT … FOR UPDATE` and its kin under two and three sessions, against PostgreSQL 15: the same scripts, made from seeds, must give the same
-//! answers, and the same sessions must wait for each other.
+//! Concurrent sessions get PostgreSQL's answers and wait for the same locks, with every placement of their tables. The generator is the
+//! Python package `tests/row_locks`.
 //!
-//! `ROW_LOCK_SEEDS=1000` runs more of them, `ROW_LOCK_FIRST=77` begins elsewhere (`scripts/verify row-locks`).
+//! These tests run a few seeds. `scripts/verify row-locks` runs more, and shrinks the script of a mismatch.
 
-use std::fmt::Write as _;
+use std::process::Command;
 
-use meridian_tests::differential::client::Client;
-use meridian_tests::differential::servers::{DATABASE, Meridian, Postgres, USER};
-use meridian_tests::isolation::generate::{SCHEMA, script};
-use meridian_tests::isolation::run;
+use anyhow::{Context, Result, ensure};
+use meridian_tests::differential::servers::{DATABASE, Postgres, USER};
+use meridian_tests::pages::root;
+use meridian_tests::process::{LocalCluster, Scratch, port};
 
-/// Scripts in CI.
-const SEEDS: u64 = 40;
-/// Differences shown at most.
-const SHOWN_MAX: usize = 5;
+/// These seeds find faults of release 1b254b77. After a change to the generator, choose seeds that find them again:
+///
+/// * 29: the writer of a child updates its `GLOBAL` parent while another session waits for that row, and gets `40P01`.
+/// * 68: with one open child, `FOR UPDATE SKIP LOCKED` returns none of the 1,000 rows of a `GLOBAL` parent.
+const SEEDS: &str = "1-12,29,68";
 
-fn number(variable: &str, otherwise: u64) -> anyhow::Result<u64> {
-    Ok(std::env::var(variable).ok().map(|v| v.parse()).transpose()?.unwrap_or(otherwise))
+/// Debian installs `python3-psycopg` for this interpreter.
+const PYTHON: &str = "/usr/bin/python3";
+
+#[test]
+fn locks_as_postgresql() -> Result<()> {
+    run_seeds("normal", port(0), &[])
 }
 
 #[test]
-fn as_postgresql_locks() -> anyhow::Result<()> {
-    let (first, seeds) = (number("ROW_LOCK_FIRST", 0)?, number("ROW_LOCK_SEEDS", SEEDS)?);
-    let (node, postgres) = (Meridian::start()?, Postgres::start()?);
-    // The search for deadlocks begins after a second as a rule.
-    Client::connect(postgres.port, USER, DATABASE)?.simple(&format!("ALTER DATABASE {DATABASE} SET deadlock_timeout = '20ms'"))?;
-    for port in [node.port, postgres.port] {
-        let mut client = Client::connect(port, USER, DATABASE)?;
-        for sql in SCHEMA {
-            anyhow::ensure!(client.simple(sql)?.error.is_none(), "{sql}");
-        }
-    }
-    let (mut differing, mut report, mut deadlocks) = (0, String::new(), 0);
-    for seed in first..first + seeds {
-        let spec = script(seed);
-        let theirs =
-            run(postgres.port, USER, DATABASE, &spec, "read committed").map_err(|e| e.context(format!("seed {seed}: PostgreSQL")))?;
-        // Whom a deadlock hits is each server's choice.
-        if theirs.contains("40P01") {
-            deadlocks += 1;
-            continue;
-        }
-        let ours = run(node.port, USER, DATABASE, &spec, "read committed").map_err(|e| e.context(format!("seed {seed}")))?;
-        if ours != theirs {
-            differing += 1;
-            if differing <= SHOWN_MAX {
-                write!(report, "--- seed {seed}: PostgreSQL\n{theirs}--- Meridian\n{ours}")?;
-            }
-        }
-    }
-    anyhow::ensure!(deadlocks * 2 < seeds, "{deadlocks} of {seeds} scripts ended in deadlocks and compared nothing");
-    anyhow::ensure!(differing == 0, "{differing} of {seeds} scripts differ\n{report}");
+fn locks_as_postgresql_with_low_thresholds() -> Result<()> {
+    run_seeds("low", port(30), &[("MERIDIAN_LOW_THRESHOLDS", "1")])
+}
+
+/// Runs the seeds that draw these thresholds, against PostgreSQL and three regions whose nodes have these environment variables.
+fn run_seeds(thresholds: &str, base_port: u16, variables: &[(&str, &str)]) -> Result<()> {
+    let scratch = Scratch::new(&format!("row-locks-{thresholds}"))?;
+    let postgres = Postgres::start()?;
+    let flags = ["--regions", "a,b,c", "--no-latency"];
+    let cluster = LocalCluster::up_with_env(&scratch.path().join("cluster"), base_port, &flags, variables)?;
+
+    let output = Command::new(PYTHON)
+        .env("PYTHONPATH", root().join("tests"))
+        .args(["-B", "-m", "row_locks", "--seeds", SEEDS, "--thresholds", thresholds, "--shrink-seconds", "0"])
+        .arg("--postgres")
+        .arg(format!("postgresql://{USER}@127.0.0.1:{}/{DATABASE}", postgres.port))
+        .arg("--meridian")
+        .args((1..=3).map(|node| cluster.url(node)))
+        .output()
+        .with_context(|| format!("starting {PYTHON}"))?;
+    ensure!(
+        output.status.success(),
+        "{}{}\n`scripts/verify row-locks --seeds SEED` prints a shrunk script",
+        String::from_utf8_lossy(&output.stdout),
+        String::from_utf8_lossy(&output.stderr)
+    );
     Ok(())
 }

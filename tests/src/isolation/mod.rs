@@ -8,7 +8,7 @@
 //! A step that has to wait for another session is told by `pg_blocking_pids`, never by time: the transcript says `waits`, the script goes on,
 //! and the step's answer is printed once a later step has let it through.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
 use std::thread;
 use std::time::Duration;
@@ -16,8 +16,6 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 
 use crate::differential::client::{Answer, Client};
-
-pub mod generate;
 
 /// The levels that every script runs at.
 pub const LEVELS: [&str; 3] = ["read committed", "repeatable read", "serializable"];
@@ -34,8 +32,6 @@ pub struct Spec {
     pub setup: Vec<String>,
     /// Session and statement.
     pub steps: Vec<(char, String)>,
-    /// Steps of a session that waits are left out, instead of waiting for it; transactions begin again by themselves.
-    pub passes_over: bool,
 }
 
 /// Reads a script.
@@ -62,8 +58,6 @@ struct Actor {
     pid: String,
     /// The step that waits.
     waiting: Option<String>,
-    /// Its transaction is open, and has not failed.
-    in_transaction: bool,
 }
 
 impl Actor {
@@ -80,23 +74,18 @@ impl Actor {
                 }
             }
         });
-        Ok(Actor { orders, answers, pid, waiting: None, in_transaction: false })
+        Ok(Actor { orders, answers, pid, waiting: None })
     }
 
     fn begin(&mut self, begin: &str) -> anyhow::Result<()> {
         self.orders.send(begin.to_owned())?;
         self.answers.recv()??;
-        self.in_transaction = true;
         Ok(())
     }
 
     fn try_answer(&mut self) -> anyhow::Result<Option<Answer>> {
         match self.answers.try_recv() {
-            Ok(answer) => {
-                let answer = answer?;
-                self.in_transaction = answer.state == b'T';
-                Ok(Some(answer))
-            }
+            Ok(answer) => Ok(Some(answer?)),
             Err(TryRecvError::Empty) => Ok(None),
             Err(TryRecvError::Disconnected) => bail!("a session ended"),
         }
@@ -108,8 +97,6 @@ struct Stage {
     actors: BTreeMap<char, Actor>,
     watcher: Client,
     out: String,
-    /// Nobody locks anything beyond his transaction, so that it can be told who holds whom up.
-    only_rows: bool,
 }
 
 /// Runs a script at one level; answers with the transcript.
@@ -121,7 +108,7 @@ pub fn run(port: u16, user: &str, database: &str, spec: &Spec, level: &str) -> a
         }
     }
     let begin = format!("BEGIN ISOLATION LEVEL {level}");
-    let mut stage = Stage { actors: BTreeMap::new(), watcher, out: String::new(), only_rows: spec.passes_over };
+    let mut stage = Stage { actors: BTreeMap::new(), watcher, out: String::new() };
     for (session, _) in &spec.steps {
         if !stage.actors.contains_key(session) {
             let mut actor = Actor::start(port, user, database)?;
@@ -130,25 +117,8 @@ pub fn run(port: u16, user: &str, database: &str, spec: &Spec, level: &str) -> a
         }
     }
     for (session, sql) in &spec.steps {
-        if spec.passes_over {
-            stage.look()?;
-            let actor = stage.actor(*session)?;
-            if actor.waiting.is_some() {
-                continue;
-            }
-            if !actor.in_transaction {
-                actor.begin(&begin)?;
-            }
-        } else {
-            stage.settle(Some(*session)).with_context(|| format!("{session} is to run {sql}"))?;
-        }
+        stage.settle(Some(*session)).with_context(|| format!("{session} is to run {sql}"))?;
         stage.step(*session, sql)?;
-        if spec.passes_over {
-            stage.wait_alone(*session)?;
-        }
-    }
-    if spec.passes_over {
-        stage.finish()?;
     }
     stage.settle(None).context("at the end of the script")?;
     Ok(stage.out)
@@ -163,24 +133,12 @@ impl Stage {
         self.actor(session)?.orders.send(sql.to_owned())?;
         match self.answer(session)? {
             Heard::Answer(answer) => self.out.push_str(&format!("{session} {sql}\n{}", shown(&answer))),
-            Heard::WaitsFor(others) => {
+            Heard::Waits => {
                 self.actor(session)?.waiting = Some(sql.to_owned());
-                self.out.push_str(&format!("{session} {sql}\n  waits{others}\n"));
+                self.out.push_str(&format!("{session} {sql}\n  waits\n"));
             }
         }
         Ok(())
-    }
-
-    /// Gives up what a session waits for while another one waits too: whose turn comes first when both are let through, nobody promises.
-    fn wait_alone(&mut self, session: char) -> anyhow::Result<()> {
-        let waiting = self.actors.values().filter(|a| a.waiting.is_some()).count();
-        let actor = self.actor(session)?;
-        if actor.waiting.is_none() || waiting < 2 {
-            return Ok(());
-        }
-        let cancel = format!("SELECT pg_cancel_backend({})", actor.pid);
-        self.watcher.simple(&cancel)?;
-        self.settle(Some(session))
     }
 
     /// Waits until a session (`None`: every session) waits no more, which may take the search for deadlocks, and prints what all that have waited
@@ -204,57 +162,33 @@ impl Stage {
         }
     }
 
-    /// Prints what sessions have answered that do not wait any more; the others stay as they are.
-    fn look(&mut self) -> anyhow::Result<()> {
-        let mut answered: BTreeMap<char, String> = BTreeMap::new();
-        while self.hear(&mut answered)? {}
-        self.out.extend(answered.into_values());
-        Ok(())
-    }
-
-    /// Takes the answers of those that have waited; whether there were any.
-    fn hear(&mut self, answered: &mut BTreeMap<char, String>) -> anyhow::Result<bool> {
-        let mut any = false;
+    /// Takes the answers of those that have waited.
+    fn hear(&mut self, answered: &mut BTreeMap<char, String>) -> anyhow::Result<()> {
         let names: Vec<char> = self.actors.keys().copied().collect();
         for name in names {
             let Some(sql) = self.actor(name)?.waiting.clone() else { continue };
             if let Heard::Answer(answer) = self.answer(name)? {
                 self.actor(name)?.waiting = None;
                 answered.insert(name, format!("{name} … {sql}\n{}", shown(&answer)));
-                any = true;
             }
         }
-        Ok(any)
-    }
-
-    /// Ends all transactions, those first that nobody holds up, and shows what is left.
-    fn finish(&mut self) -> anyhow::Result<()> {
-        for _ in 0..LOOKS_MAX {
-            self.look()?;
-            let free = self.actors.iter().find(|(_, a)| a.waiting.is_none() && a.in_transaction).map(|(name, _)| *name);
-            match free {
-                Some(name) => self.step(name, "commit")?,
-                None if self.actors.values().all(|a| a.waiting.is_none()) => break,
-                None => thread::sleep(LOOK_AGAIN),
-            }
-        }
-        let left = self.watcher.simple("select * from job order by id; select * from owner order by id")?;
-        self.out.push_str(&format!("in the end\n{}", shown(&left)));
         Ok(())
     }
 
-    /// The answer to what a session was told, or whom it waits for: those at the end of the chain, who wait for nobody.
+    /// The answer to what a session was told, or that it waits for another one.
     fn answer(&mut self, session: char) -> anyhow::Result<Heard> {
         for _ in 0..LOOKS_MAX {
             match self.actor(session)?.try_answer()? {
                 Some(answer) => return Ok(Heard::Answer(answer)),
                 None => {
                     let pid = self.actor(session)?.pid.clone();
-                    let Some(others) = self.blockers(&pid)? else { continue };
+                    if !self.is_blocked(&pid)? {
+                        continue;
+                    }
                     // It may have been let through between the two looks.
                     return Ok(match self.actor(session)?.try_answer()? {
                         Some(answer) => Heard::Answer(answer),
-                        None => Heard::WaitsFor(others),
+                        None => Heard::Waits,
                     });
                 }
             }
@@ -262,47 +196,16 @@ impl Stage {
         bail!("a step neither ends nor waits for anybody:\n{}", self.out)
     }
 
-    /// Who holds a process up, by name; `None` if nobody does, or somebody who is about to let go: a transaction that is over.
-    fn blockers(&mut self, pid: &str) -> anyhow::Result<Option<String>> {
-        if !self.only_rows {
-            let asked = self.watcher.simple(&format!("SELECT cardinality(pg_blocking_pids({pid})) > 0"))?;
-            return Ok((asked.rows == [[Some("t".to_owned())]]).then(String::new));
-        }
-        let (mut found, mut next) = (BTreeSet::new(), vec![pid.to_owned()]);
-        let mut seen = BTreeSet::new();
-        while let Some(pid) = next.pop() {
-            if !seen.insert(pid.clone()) {
-                continue;
-            }
-            let asked = self.watcher.simple(&format!("SELECT unnest(pg_blocking_pids({pid}))"))?;
-            let blocking: Vec<String> = asked.rows.into_iter().filter_map(|r| r.into_iter().next().flatten()).collect();
-            if blocking.is_empty() {
-                found.insert(pid);
-            }
-            next.extend(blocking);
-        }
-        found.remove(pid);
-        let mut names = Vec::new();
-        for (name, actor) in &self.actors {
-            if found.contains(&actor.pid) {
-                if !actor.in_transaction {
-                    return Ok(None);
-                }
-                names.push(name.to_string());
-            }
-        }
-        // Nobody at the end of the chain: a circle, which is going to be found.
-        if names.is_empty() && seen.len() > 1 {
-            names.push("each other".to_owned());
-        }
-        Ok((!names.is_empty()).then(|| format!(" for {}", names.join(", "))))
+    fn is_blocked(&mut self, pid: &str) -> anyhow::Result<bool> {
+        let asked = self.watcher.simple(&format!("SELECT cardinality(pg_blocking_pids({pid})) > 0"))?;
+        Ok(asked.rows == [[Some("t".to_owned())]])
     }
 }
 
 /// What becomes of a step.
 enum Heard {
     Answer(Answer),
-    WaitsFor(String),
+    Waits,
 }
 
 fn shown(answer: &Answer) -> String {
