@@ -7,7 +7,7 @@ Each step runs on both servers before the next one starts. They must agree on it
 waits for, and in the end on the tables. `pg_blocking_pids` tells whether a step waits.
 
     schema                       the tables, their placement and their first rows
-    queries, writes              the statements
+    queries, writes, items       the statements
     generator, script            a whole script
     databases                    a database with those tables on each server
     server, sessions             the sessions of a script on one server, and on both

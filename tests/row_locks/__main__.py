@@ -43,7 +43,7 @@ def run_scripts(addresses: Addresses, shrink_seconds: float, scripts: list[Scrip
     failures = []
     with create_databases(addresses, scripts[0].schema) as databases:
         # Large tables come last, so that their rows need not be deleted.
-        for script in sorted(scripts, key=lambda script: script.owners):
+        for script in sorted(scripts, key=lambda script: script.rows):
             try:
                 result = compare(databases, script)
                 counts += result.counts

@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 from combinations.session import Answer
 
-from .generator import MOST_OWNERS
+from .generator import MOST_ROWS
 from .script import READ_COMMITTED, REPEATABLE_READ, Control, Key, Script, Statement
 from .server import Outcome, Waiting, error_of, require, succeeded
 from .sessions import Mismatch, Outcomes, Sessions, Transaction
@@ -40,7 +40,7 @@ def depends_on_lock_order(sessions: Sessions, waiting: Statement, statement: Sta
 
 def may_keep_locks(script: Script, transaction: Transaction) -> bool:
     """Whether the transaction may be large. ROLLBACK TO then keeps the locks of spilled rows, so the script commits after it."""
-    return (script.low_thresholds or script.owners == MOST_OWNERS) and any(statement.unordered for statement in transaction.statements)
+    return (script.low_thresholds or script.rows == MOST_ROWS) and any(statement.unordered for statement in transaction.statements)
 
 
 def accept(sessions: Sessions, name: str, outcomes: Outcomes) -> str:

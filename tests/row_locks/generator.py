@@ -7,17 +7,17 @@ statements. Each session gets a sequence of transactions, and the sequences are 
 from collections.abc import Callable
 from random import Random
 
-from . import queries, writes
-from .schema import ACTIONS, REGIONS, Placement, Schema, first_rows
+from . import items, queries, writes
+from .schema import ACTIONS, REGIONS, Placement, Schema, first_items, first_rows
 from .script import READ_COMMITTED, REPEATABLE_READ, Client, Control, Script, Statement, Step
 
-FEW_OWNERS = 4
+FEW_ROWS = 4
 # More than one batch or page under low thresholds.
-SOME_OWNERS = 40
+SOME_ROWS = 40
 # More than the 512 parents that a transaction locks at its gateway.
-MANY_OWNERS = 1_000
+MANY_ROWS = 1_000
 # More than the 16,384 rows after which an UPDATE or DELETE writes whole pages.
-MOST_OWNERS = 20_000
+MOST_ROWS = 20_000
 
 # Draws statements that a session runs in a row.
 Kind = Callable[[], list[Statement]]
@@ -27,18 +27,31 @@ def generate(seed: int) -> Script:
     random = Random(seed)
     low_thresholds = random.random() < 0.3
     if low_thresholds:
-        owners = random.choice([FEW_OWNERS, FEW_OWNERS, SOME_OWNERS])
+        rows = random.choice([FEW_ROWS, FEW_ROWS, SOME_ROWS])
     else:
-        owners = random.choices([FEW_OWNERS, MANY_OWNERS, MOST_OWNERS], [83, 14, 3])[0]
+        rows = random.choices([FEW_ROWS, MANY_ROWS, MOST_ROWS], [83, 13, 4])[0]
     # Parents in a GLOBAL table have a locking protocol of their own, with a limit that only many rows reach.
-    placement = random.choice([*Placement, *[Placement.GLOBAL_PARENT] * (4 if owners == MANY_OWNERS else 1)])
+    placement = random.choice([*Placement, *[Placement.GLOBAL_PARENT] * (4 if rows == MANY_ROWS else 1)])
     schema = Schema(placement, random.choice(ACTIONS))
+    uses_items = rows in (SOME_ROWS, MOST_ROWS) and random.random() < 0.6
+    owners = FEW_ROWS if uses_items else rows
     named = [1, 2, owners - 1, owners]
     levels = random.choice([[READ_COMMITTED], [READ_COMMITTED], [REPEATABLE_READ], [READ_COMMITTED, REPEATABLE_READ]])
     clients = {name: Client(random.choice(levels), random.choice(REGIONS)) for name in "ABC"[: random.randint(2, 3)]}
-    kinds = _Statements(random, schema.placement, named).kinds(is_large=owners > FEW_OWNERS)
+    kinds = _item_kinds(random, rows) if uses_items else _Statements(random, placement, named).kinds(is_large=owners > FEW_ROWS)
     steps = _interleave(random, [_session_steps(random, name, client, kinds) for name, client in clients.items()])
-    return Script(seed, schema, low_thresholds, owners, first_rows(random, owners, named), clients, steps)
+    loads = first_rows(random, owners, named) + ([first_items(random, rows)] if uses_items else [])
+    return Script(seed, schema, low_thresholds, rows, loads, clients, steps)
+
+
+def _item_kinds(random: Random, rows: int) -> list[Kind]:
+    named = [1, rows - 1, rows, rows]
+    return [
+        *[lambda: [items.change_items(random)]] * 2,
+        *[lambda: [items.lock_item(random, random.choice(named))]] * 4,
+        lambda: [items.change_item(random, random.choice(named))],
+        lambda: [items.read_items()],
+    ]
 
 
 class _Statements:

@@ -1,6 +1,6 @@
 """The tables of a script. `job` refers to the primary key of `owner`, and `note` to its unique `code`.
 
-Nothing refers to the unique `owner.badge`, so a large UPDATE of it can write whole pages.
+Nothing refers to the unique `owner.badge`. Nothing refers to `item` at all, so a large UPDATE or DELETE of it writes whole pages.
 """
 
 from dataclasses import dataclass, replace
@@ -10,6 +10,7 @@ from random import Random
 REGIONS = ("a", "b", "c")
 ACTIONS = ("no action", "restrict", "cascade", "set null")
 JOBS = 8
+# The tables that foreign keys connect.
 TABLES = ("owner", "job", "note")
 
 # The values of `note.id` come from a sequence, so they differ between the servers.
@@ -17,13 +18,14 @@ CONTENTS = (
     "select id, code, rank, badge from owner order by id",
     "select id, size, kind, owner from job order by id",
     "select code, tag, size from note order by code, tag, size",
+    "select id, code, stock from item order by id",
 )
-CLEAR = "delete from note; delete from job; delete from owner"
+CLEAR = "delete from note; delete from job; delete from owner; delete from item"
 # Each of these returns no row. `+ 0` keeps a planner from relying on the constraint.
 INVARIANTS = (
     "select id, owner from job where owner + 0 not in (select id from owner)",
     "select code, tag from note where code + 0 not in (select code from owner)",
-    *(f"select kind, object, row_key, detail from meridian_check('{table}')" for table in TABLES),
+    *(f"select kind, object, row_key, detail from meridian_check('{table}')" for table in (*TABLES, "item")),
 )
 
 
@@ -66,6 +68,7 @@ class Schema:
             f"create table job ({key}, size int, kind text, owner int references owner {actions}){self._options('job')}",
             f"create table note ({key}, code int references owner (code) {actions}, tag int, size int, unique (code, tag))"
             + self._options("note"),
+            f"create table item ({key}, code int, stock int, unique (code){hashed}){self._options('item')}",
             f"create index job_kind on job (kind, id){hashed}",
             "create view open_job as select id, size, kind as state from job where kind <> 'done'",
             "create view first_job as select id, size from job order by size, id limit 2",
@@ -74,7 +77,7 @@ class Schema:
         if self.action in ("restrict", "cascade"):
             statements.append("create index job_owner on job (owner)")
         if self.placement is Placement.GLOBAL_READS:
-            statements.append("alter table owner configure zone using global_reads = true")
+            statements += [f"alter table {table} configure zone using global_reads = true" for table in ("owner", "item")]
         return statements
 
     def _options(self, table: str) -> str:
@@ -86,7 +89,7 @@ class Schema:
         if not placement.is_by_row:
             return ""
         parameters = []
-        if placement.has_region_keys and table != "owner":
+        if placement.has_region_keys and table in ("job", "note"):
             parameters.append(f"region_from = {'job_owner_fkey' if table == 'job' else 'note_code_fkey'}")
         if placement is Placement.REGIONAL_SEQUENCES:
             parameters.append("regional_sequences = on")
@@ -103,6 +106,10 @@ class Load:
 
 def code_of(owner: int) -> int:
     return owner * 10
+
+
+def first_items(random: Random, items: int) -> Load:
+    return Load(random.choice(REGIONS), f"insert into item select i, i * 10, 0 from generate_series(1, {items}) i")
 
 
 def first_rows(random: Random, owners: int, named_owners: list[int]) -> list[Load]:

@@ -69,7 +69,8 @@ class Script:
     seed: int
     schema: Schema
     low_thresholds: bool
-    owners: int
+    # The first rows of the largest table.
+    rows: int
     loads: list[Load]
     clients: dict[str, Client]
     steps: list[Step]

@@ -16,7 +16,7 @@ from .transcript import Entry
 RELEASE_SECONDS = 2
 # The first statement at REPEATABLE READ, which gives both servers the same snapshot. Otherwise Meridian could retry a
 # first write with a newer one, or order an open transaction before it (docs/sql/consistency.md).
-READ_ALL = "select (select sum(rank) from owner), (select sum(size) from job), (select sum(size) from note)"
+READ_ALL = "select (select sum(rank) from owner), (select sum(size) from job), (select sum(size) from note), (select sum(stock) from item)"
 
 
 class Mismatch(Exception):

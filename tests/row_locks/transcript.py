@@ -18,7 +18,7 @@ class Entry:
 def describe(script: Script, entries: list[Entry]) -> str:
     thresholds = "low" if script.low_thresholds else "normal"
     lines = [
-        f"{script.schema.placement.value}, foreign keys with {script.schema.action}, {script.owners} owners, {thresholds} thresholds",
+        f"{script.schema.placement.value}, foreign keys with {script.schema.action}, {script.rows} rows, {thresholds} thresholds",
         *(f"  first, in region {load.region}: {load.sql}" for load in script.loads),
         *(f"  {name} is in region {client.region}, at {client.level}" for name, client in script.clients.items()),
     ]

@@ -14,7 +14,8 @@ use meridian_tests::process::{LocalCluster, Scratch, port};
 ///
 /// * 29: the writer of a child updates its `GLOBAL` parent while another session waits for that row, and gets `40P01`.
 /// * 68: with one open child, `FOR UPDATE SKIP LOCKED` returns none of the 1,000 rows of a `GLOBAL` parent.
-const SEEDS: &str = "1-12,29,68";
+/// * 1290: an `UPDATE` of a unique column in 20,000 rows does not block `FOR KEY SHARE` of the last one.
+const SEEDS: &str = "1-12,18,29,68,1290";
 
 /// Debian installs `python3-psycopg` for this interpreter.
 const PYTHON: &str = "/usr/bin/python3";
