@@ -123,7 +123,7 @@ impl Handler for BackupJob {
         match async { remove_unused_files(&*open(&cluster, &place).await?, id).await }.await {
             Err(error) if run.job.failures < CLEANUP_ATTEMPTS_MAX => return Err(error),
             Err(error) => tracing::warn!(error = error.message, "the chunks of an unfinished backup stay"),
-            Ok(_) => {}
+            Ok(()) => {}
         }
         Ok(())
     }

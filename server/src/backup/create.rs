@@ -91,7 +91,7 @@ impl Backup<'_> {
         let (Timeline { cluster, target, .. }, id) = (self.timeline, self.id);
         let _protection = protect(&**cluster.kv(), id.from.unwrap_or(id.to));
         if self.is_resumed && if_present(Layer::read(target, id).await)?.is_some() {
-            return remove_unused_files(target, id).await;
+            return keep_listed_files(target, id).await;
         }
         let writer = LayerWriter::new(self.timeline, id, id.from, self.chunk_writer().await?).await?;
         writer.refusal(&SpanSet::all()).map_or(Ok(()), Err)?;
@@ -106,7 +106,7 @@ impl Backup<'_> {
             Some(_) => target.main().write_if_absent(&id.manifest_file(), file).await?,
             None => target.main().write(&id.manifest_file(), file).await.map(|()| true)?,
         };
-        if has_unused_files || !is_first { remove_unused_files(target, id).await } else { Ok(bytes) }
+        if has_unused_files || !is_first { keep_listed_files(target, id).await } else { Ok(bytes) }
     }
 
     async fn chunk_writer(&self) -> Result<ChunkWriter<'_>> {
@@ -172,9 +172,18 @@ impl Backup<'_> {
     }
 }
 
-/// Deletes the files of a layer that its manifest does not name, or all of them if it has none. Returns the size of those that stay.
-pub(super) async fn remove_unused_files(target: &Target, id: LayerId) -> Result<u64> {
-    let layer = if_present(Layer::read(target, id).await)?;
+/// Deletes the files of a complete layer that its manifest does not name. Returns the size of the layer. Without a manifest it fails and deletes nothing.
+async fn keep_listed_files(target: &Target, id: LayerId) -> Result<u64> {
+    let layer = Layer::read(target, id).await?;
+    remove_files_except(target, id, Some(&layer)).await.map(|()| layer.bytes())
+}
+
+/// Deletes the files of a layer that its manifest does not name, or all of them if it has none.
+pub(super) async fn remove_unused_files(target: &Target, id: LayerId) -> Result<()> {
+    remove_files_except(target, id, if_present(Layer::read(target, id).await)?.as_ref()).await
+}
+
+async fn remove_files_except(target: &Target, id: LayerId, layer: Option<&Layer>) -> Result<()> {
     let used: BTreeSet<String> =
         layer.iter().flat_map(|layer| (0..layer.manifest.chunks.len()).map(|number| layer.chunk_file(number))).collect();
     for store in target.stores().await? {
@@ -182,5 +191,5 @@ pub(super) async fn remove_unused_files(target: &Target, id: LayerId) -> Result<
         names.retain(|name| LayerId::of_file(name) == Some((id, false)) && !used.contains(name));
         store.delete(names).await?;
     }
-    Ok(layer.map_or(0, |layer| layer.bytes()))
+    Ok(())
 }

@@ -13,11 +13,14 @@ fn a_backup_survives_what_s3_may_answer() -> Result<()> {
         ("PUT", ".manifest", Fault::Silence { takes_effect: false }),
         ("PUT", "log/", Fault::Silence { takes_effect: true }),
         ("PUT", "log/", Fault::Refuse(501, "NotImplemented")),
+        ("PUT", ".manifest", Fault::Refuse(409, "ConditionalRequestConflict")),
+        ("PUT", "log/", Fault::Refuse(409, "OperationAborted")),
         ("GET", "CLUSTER", Fault::Silence { takes_effect: false }),
     ] {
         let has_come = bucket.once(method, part, || Some(fault));
         create().with_context(|| format!("{method} {part}"))?;
         ensure!(has_come(), "{method} {part}");
+        meridian(&server, &["backup", "verify", "--from", TARGET]).with_context(|| format!("after {method} {part}"))?;
     }
 
     // Object Lock.

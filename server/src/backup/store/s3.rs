@@ -155,7 +155,7 @@ impl Client {
 async fn put_if_absent(s3: AmazonS3, timeout: Timeout, object: &ObjectPath, content: PutPayload) -> Result<bool, Failure> {
     let bytes = content.content_length();
     match timeout.limit(bytes, s3.put_opts(object, content.clone(), PutMode::Create.into())).await {
-        Err(failure) if matches!(failure.status(), Some(304 | 409 | 412)) => Ok(false),
+        Err(failure) if matches!(failure.status(), Some(304 | 412)) => Ok(false),
         // The store has no conditional writes.
         Err(failure) if failure.status() == Some(501) => match timeout.limit(0, s3.head(object)).await {
             Err(failure) if failure.status() == Some(404) => timeout.limit(bytes, s3.put(object, content)).await.map(|_| true),

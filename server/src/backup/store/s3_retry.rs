@@ -83,7 +83,8 @@ impl Failure {
             (_, "ExpiredToken" | "TokenRefreshRequired") => Remedy::NewToken,
             (401 | 403, _) | (_, "InvalidToken") => Remedy::OtherCredentials,
             (400, "InvalidRequest") => Remedy::Checksum,
-            (408 | 429 | 500 | 502.., _) | (_, "RequestTimeout" | "InternalError" | "SlowDown") => Remedy::Repeat,
+            // `409`: another request for the same object was in progress, and this one wrote nothing.
+            (408 | 409 | 429 | 500 | 502.., _) | (_, "RequestTimeout" | "InternalError" | "SlowDown") => Remedy::Repeat,
             _ => Remedy::Nothing,
         }
     }
