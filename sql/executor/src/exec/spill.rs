@@ -258,6 +258,10 @@ impl SpillReader {
         self.left = self.bytes;
         Ok(())
     }
+    /// Whether the file is no larger than one batch, which takes memory however it is read.
+    pub fn is_one_batch(&self) -> bool {
+        self.rows <= BATCH_ROWS as u64 && self.bytes <= BATCH_BYTES as u64
+    }
     /// Rows in all.
     pub fn rows(&self) -> u64 {
         self.rows

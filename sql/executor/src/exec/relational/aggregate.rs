@@ -118,7 +118,7 @@ impl Table {
             None => {
                 let (group, bytes) = self.groups.add(hash, key, &plan.spec.calls);
                 if !self.reservation.grow(bytes) && self.groups.len() > 16 {
-                    self.overflow = Some(Partitions::new(key.len() + row.len(), self.level + 1, &cx.spill)?);
+                    self.overflow = Some(Partitions::new(key.len() + row.len(), self.level + 1, &cx.spill));
                 }
                 group
             }
@@ -137,7 +137,7 @@ impl Table {
             self.reservation.require(held, "An aggregate")?;
         }
         if !self.reservation.grow(bytes) && self.groups.len() > 16 {
-            self.overflow = Some(Partitions::new(plan.key_width + plan.spec.exprs.len(), self.level + 1, &cx.spill)?);
+            self.overflow = Some(Partitions::new(plan.key_width + plan.spec.exprs.len(), self.level + 1, &cx.spill));
             self.by_words = None;
         }
         Ok(())

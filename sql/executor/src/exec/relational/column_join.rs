@@ -70,7 +70,7 @@ pub struct ColumnJoin {
 pub enum Room {
     /// It is given back.
     Budget,
-    /// It is taken all the same, since its rows cannot be told apart.
+    /// It is taken all the same.
     Needed,
 }
 

@@ -57,7 +57,7 @@ impl DistinctSet {
         if self.in_memory {
             self.reservation.require(value::row_size(row) + 32, "A recursive query")?;
         } else if !self.reservation.grow(value::row_size(row) + 32) && self.seen.len() > 16 {
-            self.overflow = Some(Partitions::new(row.len(), self.level + 1, &cx.spill)?);
+            self.overflow = Some(Partitions::new(row.len(), self.level + 1, &cx.spill));
         }
         Ok(true)
     }
@@ -130,7 +130,7 @@ impl Exact {
         let (before, words) = (keys.bytes() + map.bytes(), keys.add(&by, &selected));
         let new = selected.into_iter().filter(|row| map.insert(words.all(*row as usize)).1).collect();
         if !self.reservation.grow(keys.bytes() + map.bytes() - before) && map.len() > 16 {
-            self.aside = Some(Partitions::new(by.len(), 1, &cx.spill)?);
+            self.aside = Some(Partitions::new(by.len(), 1, &cx.spill));
         }
         Ok(new)
     }

@@ -1,7 +1,8 @@
 //! Hash join: the right side is built into a table, the left side probes it.
 //!
 //! When the right side does not fit, both sides are split by hash of the key over files, and each pair of parts is joined on its own (splitting again
-//! where a part is still too large). A left row meets all its matches within its part, so every join kind works part by part.
+//! where a part is still too large). A left row meets all its matches within its part, so every join kind works part by part. Too many rows of
+//! one key are joined in blocks (`join_blocks.rs`).
 //!
 //! With keys of everyday types the join runs in columns, in memory (`column_join.rs`) or part by part (`split_join.rs`).
 
@@ -13,6 +14,7 @@ use meridian_clock::thresholds::{RECURSION_TABLE_ROWS, SYSTEM_JOIN_KEYS};
 
 use super::basic::mismatch;
 use super::column_join::{Built, ColumnJoin, Join, Read};
+use super::join_blocks::Blocks;
 use super::partition::{LEVELS_MAX, Partitions};
 use super::split_join::SplitJoin;
 use super::system_scan::{plain_column, reads_system_column, selects_schemas};
@@ -129,6 +131,8 @@ pub struct HashJoin {
     source: LeftSource,
     probe: Option<Probe>,
     parts: Vec<Parts>,
+    /// Set while `table` has only a block of its part.
+    blocks: Option<Blocks>,
     /// Next right row to look at for FULL, once the left side is through.
     unmatched: Option<usize>,
     started: bool,
@@ -169,6 +173,7 @@ impl HashJoin {
             source: LeftSource::Operator,
             probe: None,
             parts: Vec::new(),
+            blocks: None,
             unmatched: None,
             started: false,
         }
@@ -272,7 +277,7 @@ impl HashJoin {
 
     /// Moves a table's rows into parts.
     async fn spill_table(table: &mut JoinTable, shape: &JoinSpec<'_>, level: u32, cx: &mut ExecContext<'_>) -> Result<Partitions> {
-        let mut parts = Partitions::new(shape.right_keys.len() + table.rows.width, level, &cx.spill)?;
+        let mut parts = Partitions::new(shape.right_keys.len() + table.rows.width, level, &cx.spill);
         let suspends = walk::any_suspends(shape.right_keys.iter().copied());
         let keys = subquery::project(&shape.right_keys, suspends, &table.rows, cx).await?;
         for (key, row) in keys.rows().zip(table.rows.rows()) {
@@ -283,7 +288,7 @@ impl HashJoin {
     }
 
     async fn split_left(&mut self, shape: &JoinSpec<'_>, level: u32, cx: &mut ExecContext<'_>) -> Result<Partitions> {
-        let mut parts = Partitions::new(shape.left_keys.len() + shape.left.columns.len(), level, &cx.spill)?;
+        let mut parts = Partitions::new(shape.left_keys.len() + shape.left.columns.len(), level, &cx.spill);
         let suspends = walk::any_suspends(shape.left_keys.iter().copied());
         while let Some(batch) = self.next_left(shape, cx).await? {
             cx.cancel.go_on().await?;
@@ -297,7 +302,22 @@ impl HashJoin {
 
     /// Takes the next pair of parts; answers whether there was one.
     async fn next_parts(&mut self, shape: &JoinSpec<'_>, cx: &mut ExecContext<'_>) -> Result<bool> {
+        if self.next_block(shape, cx)? {
+            return Ok(true);
+        }
         let Some(Parts { left, right, level }) = self.parts.pop() else { return Ok(false) };
+        let mut left = match left {
+            Some(reader) => reader,
+            None => cx.spill.create(shape.left_keys.len() + shape.left.columns.len())?.finish()?,
+        };
+        self.level = level;
+        if level >= LEVELS_MAX
+            && let Some(right) = right
+        {
+            self.blocks = Some(Blocks::new(right, left.rows()));
+            self.source = LeftSource::Part(left);
+            return Ok(true);
+        }
         let (key_width, width) = (shape.right_keys.len(), shape.right.columns.len());
         let mut table = JoinTable::new(key_width, width, cx);
         let mut split: Option<Partitions> = None;
@@ -310,9 +330,7 @@ impl HashJoin {
                         parts.push(hash, whole)?;
                         continue;
                     }
-                    let fits = table.add(hash, key, row);
-                    // At the last level the part is joined as it is: its rows share a key and cannot be told apart.
-                    if !fits && table.rows.len > 16 && level < LEVELS_MAX {
+                    if !table.add(hash, key, row) && table.rows.len > 16 && !reader.is_one_batch() {
                         split = Some(Self::spill_table(&mut table, shape, level + 1, cx).await?);
                     }
                 }
@@ -320,24 +338,43 @@ impl HashJoin {
         }
         if let Some(right) = split {
             drop(table);
-            let mut parts = Partitions::new(shape.left_keys.len() + shape.left.columns.len(), level + 1, &cx.spill)?;
-            if let Some(mut reader) = left {
-                while let Some(batch) = reader.next()? {
-                    for whole in batch.rows() {
-                        parts.push(value::hash_row(&whole[..key_width], u64::from(level)), whole)?;
-                    }
+            let mut parts = Partitions::new(shape.left_keys.len() + shape.left.columns.len(), level + 1, &cx.spill);
+            while let Some(batch) = left.next()? {
+                for whole in batch.rows() {
+                    parts.push(value::hash_row(&whole[..key_width], u64::from(level)), whole)?;
                 }
             }
             self.add_parts(parts, right)?;
             return Ok(true);
         }
         self.table = Some(table);
-        self.level = level;
-        self.source = match left {
-            Some(reader) => LeftSource::Part(reader),
-            None => LeftSource::Part(cx.spill.create(shape.left_keys.len() + shape.left.columns.len())?.finish()?),
-        };
+        self.source = LeftSource::Part(left);
         Ok(true)
+    }
+
+    /// Loads the next block of a part that is joined in blocks; answers whether there was one.
+    fn next_block(&mut self, shape: &JoinSpec<'_>, cx: &ExecContext<'_>) -> Result<bool> {
+        self.blocks.take_if(|blocks| blocks.is_last());
+        let (Some(blocks), LeftSource::Part(left)) = (&mut self.blocks, &mut self.source) else { return Ok(false) };
+        let key_width = shape.right_keys.len();
+        let (mut table, mut fits) = (JoinTable::new(key_width, shape.right.columns.len(), cx), true);
+        while fits && let Some(batch) = blocks.next_batch()? {
+            for (key, row) in batch.rows().map(|whole| whole.split_at(key_width)) {
+                fits &= table.add(value::hash_row(key, u64::from(self.level)), key, row);
+            }
+        }
+        self.table = Some(table);
+        left.rewind().map(|()| true)
+    }
+
+    /// Takes over the parts that the join in columns could not load.
+    async fn take_oversized(&mut self, split: SplitJoin, shape: &JoinSpec<'_>, cx: &mut ExecContext<'_>) -> Result<()> {
+        for (left, right) in split.oversized {
+            let left = Some(with_keys(left, shape.left, &shape.left_keys, cx).await?);
+            let right = Some(with_keys(right, shape.right, &shape.right_keys, cx).await?);
+            self.parts.push(Parts { left, right, level: LEVELS_MAX });
+        }
+        Ok(())
     }
 
     async fn next_probe(&mut self, shape: &JoinSpec<'_>, cx: &mut ExecContext<'_>) -> Result<Option<Probe>> {
@@ -369,8 +406,10 @@ impl HashJoin {
         let mut scratch = RowBatch::new(probe.rows.width + right_width);
         while probe.row < probe.rows.len && !out.is_full() {
             let left = probe.rows.row(probe.row);
+            let was_matched = self.blocks.as_ref().is_some_and(Blocks::was_matched);
             let mut candidate = match probe.candidate {
                 Some(candidate) => candidate,
+                None if was_matched && !pairs => NONE,
                 None => {
                     let key = probe.keys.row(probe.row);
                     table.find(value::hash_row(key, u64::from(self.level)), key)
@@ -399,11 +438,15 @@ impl HashJoin {
                 probe.candidate = Some(candidate);
                 return Ok(());
             }
+            let has_no_partner = !probe.matched && !was_matched && self.blocks.as_ref().is_none_or(Blocks::is_last);
             match shape.kind {
-                JoinKind::Left | JoinKind::Full if !probe.matched => out.push_padded(left, right_width),
+                JoinKind::Left | JoinKind::Full if has_no_partner => out.push_padded(left, right_width),
                 JoinKind::Semi if probe.matched => out.push(left),
-                JoinKind::Anti if !probe.matched => out.push(left),
+                JoinKind::Anti if has_no_partner => out.push(left),
                 _ => {}
+            }
+            if let Some(blocks) = &mut self.blocks {
+                blocks.finish_row(probe.matched);
             }
             probe.row += 1;
             probe.candidate = None;
@@ -432,6 +475,18 @@ fn joined(key: &[Datum], row: &[Datum]) -> Vec<Datum> {
     whole.extend_from_slice(key);
     whole.extend_from_slice(row);
     whole
+}
+
+/// Copies a part, with the keys before each row.
+async fn with_keys(mut part: SpillReader, side: &Plan, keys: &[&Expr], cx: &mut ExecContext<'_>) -> Result<SpillReader> {
+    let mut copy = cx.spill.create(keys.len() + side.columns.len())?;
+    part.rewind()?;
+    while let Some(batch) = part.next()? {
+        cx.cancel.go_on().await?;
+        let values = subquery::project(keys, walk::any_suspends(keys.iter().copied()), &batch, cx).await?;
+        values.rows().zip(batch.rows()).try_for_each(|(key, row)| copy.push(&joined(key, row)))?;
+    }
+    copy.finish()
 }
 
 /// Whether a joined row passes a condition.
@@ -535,8 +590,13 @@ impl Columnar for HashJoin {
         if !self.started {
             self.start(&shape, plan.rows, cx).await?;
         }
-        if let Some(split) = &mut self.split {
-            return Ok(split.next(&shape.join, cx).await?.map(Batch::Columns));
+        if let Some(split) = &mut self.split
+            && let Some(rows) = split.next(&shape.join, cx).await?
+        {
+            return Ok(Some(Batch::Columns(rows)));
+        }
+        if let Some(split) = self.split.take() {
+            Box::pin(self.take_oversized(split, &shape, cx)).await?;
         }
         match &mut self.columns {
             Some(columns) => Ok(columns.next(&shape.join, &mut self.ahead, &mut *self.left, cx).await?.map(Batch::Columns)),

@@ -12,6 +12,7 @@ pub mod group;
 pub(super) mod guarantees;
 pub mod hash_join;
 pub mod held;
+mod join_blocks;
 pub mod limit;
 pub mod lock_rows;
 pub mod lookup_join;

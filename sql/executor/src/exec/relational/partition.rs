@@ -1,13 +1,13 @@
 //! Splitting rows over files by hash, so that each part fits in memory: for aggregation, DISTINCT, set operations and hash joins.
 
-use crate::error::{Result, SqlError, SqlState};
+use crate::error::Result;
 use crate::exec::spill::{SpillArea, SpillReader, SpillWriter};
 use crate::exec::value;
 use crate::types::Datum;
 
 /// Parts of one split.
 pub const PARTITIONS: usize = 16;
-/// Splits of splits at most; 16⁶ parts, past which the rows of a part are all of one hash and splitting cannot help.
+/// How often a join or a set operation splits its rows. Among 16⁶ parts, one that is still too large has rows of one key.
 pub const LEVELS_MAX: u32 = 6;
 
 /// Rows being split.
@@ -21,13 +21,8 @@ pub struct Partitions {
 
 impl Partitions {
     /// The split number `level`, for rows of `width` datums.
-    pub fn new(width: usize, level: u32, area: &SpillArea) -> Result<Self> {
-        if level > LEVELS_MAX {
-            return Err(SqlError::new(SqlState::OUT_OF_MEMORY, "out of memory")
-                .detail("Too many rows share one key to be split into parts that fit in memory.")
-                .hint("Raise work_mem."));
-        }
-        Ok(Partitions { writers: (0..PARTITIONS).map(|_| None).collect(), width, area: area.clone(), level })
+    pub fn new(width: usize, level: u32, area: &SpillArea) -> Self {
+        Partitions { writers: (0..PARTITIONS).map(|_| None).collect(), width, area: area.clone(), level }
     }
 
     /// Adds a row to the part of its hash, which must come from a hash function of this level.
@@ -37,7 +32,7 @@ impl Partitions {
 
     /// The same for a row that `encode` writes.
     pub fn push_with(&mut self, hash: u64, encode: impl FnOnce(&mut Vec<u8>)) -> Result<()> {
-        let part = (hash >> 8) as usize % PARTITIONS;
+        let part = part_of(hash, self.level);
         let writer = match &mut self.writers[part] {
             Some(writer) => writer,
             empty => empty.insert(self.area.create(self.width)?),
@@ -49,4 +44,12 @@ impl Partitions {
     pub fn finish(self) -> Result<Vec<Option<SpillReader>>> {
         self.writers.into_iter().map(|w| w.map(SpillWriter::finish).transpose()).collect()
     }
+}
+
+/// The same bits of hashes with different seeds are correlated, so every level takes its part from all bits (SplitMix64's finalizer).
+fn part_of(hash: u64, level: u32) -> usize {
+    let mixed = hash.wrapping_add(u64::from(level).wrapping_mul(0x9E37_79B9_7F4A_7C15));
+    let mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
+    let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
+    (mixed >> 32) as usize % PARTITIONS
 }

@@ -168,7 +168,7 @@ impl SetOp {
             self.counts = Some(counts);
             return Ok(());
         };
-        let mut parts = Partitions::new(width, 1, &cx.spill)?;
+        let mut parts = Partitions::new(width, 1, &cx.spill);
         while let Some(batch) = self.left.next(left, cx).await? {
             cx.cancel.go_on().await?;
             for row in batch.rows() {
@@ -205,7 +205,7 @@ impl SetOp {
             }
         }
         if let Some(right) = split {
-            let mut parts = Partitions::new(width, level + 1, &cx.spill)?;
+            let mut parts = Partitions::new(width, level + 1, &cx.spill);
             if let Some(mut reader) = left {
                 while let Some(batch) = reader.next()? {
                     for row in batch.rows() {
@@ -225,7 +225,7 @@ impl SetOp {
 
 /// Moves counted rows into parts, as often as they were there.
 fn spill(counts: &mut Counts, width: usize, level: u32, cx: &ExecContext<'_>) -> Result<Partitions> {
-    let mut parts = Partitions::new(width, level, &cx.spill)?;
+    let mut parts = Partitions::new(width, level, &cx.spill);
     for at in 0..counts.rows.len() {
         let row = counts.rows.key(at);
         for _ in 0..counts.counts[at] {

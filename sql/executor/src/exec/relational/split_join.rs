@@ -19,7 +19,7 @@ use crate::plan::expr::Expr;
 use crate::plan::node::Plan;
 use crate::types::Datum;
 
-/// Splits of splits: then a part is joined as it is, since its rows mostly have one key.
+/// Splits of splits. A part that is still too large mostly has rows of one key.
 const LEVELS_MAX: u32 = 3;
 
 /// The rows of a part.
@@ -43,6 +43,8 @@ struct Pair {
 pub struct SplitJoin {
     pairs: Vec<Pair>,
     running: Option<(Box<ColumnJoin>, Part)>,
+    /// The left and right parts that splitting cannot make fit. The caller joins them in blocks.
+    pub oversized: Vec<(SpillReader, SpillReader)>,
 }
 
 /// Puts rows with their parts.
@@ -67,7 +69,7 @@ async fn split_side(
     level: u32,
     cx: &mut ExecContext<'_>,
 ) -> Result<Partitions> {
-    let mut parts = Partitions::new(plan.columns.len(), level, &cx.spill)?;
+    let mut parts = Partitions::new(plan.columns.len(), level, &cx.spill);
     loop {
         cx.cancel.go_on().await?;
         let batch = match ahead.pop_front() {
@@ -89,7 +91,7 @@ impl SplitJoin {
         (right_ahead, right): (&mut VecDeque<Batch>, &mut dyn Operator),
         cx: &mut ExecContext<'_>,
     ) -> Result<Self> {
-        let mut split = SplitJoin { pairs: Vec::new(), running: None };
+        let mut split = SplitJoin { pairs: Vec::new(), running: None, oversized: Vec::new() };
         split.add(join, (left_ahead, left), (right_ahead, right), 1, cx).await?;
         Ok(split)
     }
@@ -120,10 +122,11 @@ impl SplitJoin {
                 }
             }
             let Some(Pair { left, right, level }) = self.pairs.pop() else { return Ok(None) };
+            let room = if right.as_ref().is_none_or(SpillReader::is_one_batch) { Room::Needed } else { Room::Budget };
             let (mut left, mut right) = (Part(left), Part(right));
-            let room = if level < LEVELS_MAX { Room::Budget } else { Room::Needed };
             match ColumnJoin::build_large(join, &mut right, Order::Newest, room, cx).await? {
                 Built::Table(table) => self.running = Some((table, left)),
+                Built::Rows(_) if level >= LEVELS_MAX => self.oversized.extend(left.0.zip(right.0)),
                 Built::Rows(mut read) => {
                     Box::pin(self.add(join, (&mut VecDeque::new(), &mut left), (&mut read.batches, &mut right), level + 1, cx)).await?;
                 }
