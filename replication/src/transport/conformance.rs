@@ -57,6 +57,7 @@ impl Handler for Recorder {
     async fn call(&self, from: NodeId, body: Bytes) -> Result<Bytes, String> {
         match body.as_ref() {
             b"refuse" => Err("as asked".into()),
+            b"panic" => panic!("as asked"),
             b"hang" => {
                 self.messages.lock().push((from, body));
                 self.arrived.notify_one();
@@ -163,6 +164,14 @@ async fn refusals_are_told(net: &dyn Net) {
     let huge = Bytes::from(vec![0; BODY_BYTES_MAX + 1]);
     assert!(matches!(a.send(B, TrafficClass::Bulk, Service::Kv, huge.clone()), Err(TransportError::Refused(..))));
     assert!(matches!(a.call(B, TrafficClass::Bulk, Service::Kv, huge, SECOND).await, Err(TransportError::Refused(..))));
+}
+
+async fn a_panic_is_answered(net: &dyn Net) {
+    let (a, _b, _recorder) = pair(net).await;
+    reach(&a, B).await;
+    let outcome = a.call(B, TrafficClass::Kv, Service::Kv, Bytes::from_static(b"panic"), PATIENCE).await;
+    assert!(outcome.as_ref().is_err_and(TransportError::is_panic), "{outcome:?}");
+    reach(&a, B).await;
 }
 
 async fn big_bodies_pass(net: &dyn Net) {
@@ -278,6 +287,7 @@ pub(super) async fn run<N: Net + 'static>(world: impl Fn() -> N) {
         calls_are_answered,
         answers_are_not_for_successors,
         refusals_are_told,
+        a_panic_is_answered,
         big_bodies_pass,
         the_absent_are_unreachable,
         a_restarted_peer_is_found_again,

@@ -5,18 +5,20 @@
 //! no answer (the call may have been executed), a refused message is dropped; each is counted and named in the log.
 
 use std::collections::BTreeMap;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::FutureExt as _;
 use meridian_clock::{Clock, TaskGroup, Timestamp};
 use meridian_storage::{ActiveVersion, Version};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::{BODY_BYTES_MAX, Handler, Service, TransportError};
+use super::{BODY_BYTES_MAX, HANDLER_PANICKED, Handler, Service, TransportError};
 use crate::api::NodeId;
 
 /// At most one log line about refused clocks per peer in this time.
@@ -202,7 +204,10 @@ impl Inbox {
         TransportCounters::add(&self.counters.bytes_received, body.len() as u64);
         let handler = self.handlers.read().get(&service).cloned();
         match handler {
-            Some(handler) => drop(self.tasks.spawn(async move { reply(handler.call(from, body).await.and_then(within_limit)) })),
+            Some(handler) => drop(self.tasks.spawn(async move {
+                let outcome = AssertUnwindSafe(handler.call(from, body)).catch_unwind().await;
+                reply(outcome.unwrap_or_else(|_| Err(HANDLER_PANICKED.to_owned())).and_then(within_limit));
+            })),
             None => {
                 TransportCounters::add(&self.counters.malformed, 1);
                 reply(Err(format!("no service {service:?} here")));

@@ -30,6 +30,8 @@ pub const NOBODY: NodeId = NodeId(0);
 
 /// How a refusal begins that a node of one cluster gets from a node of another.
 pub const OTHER_CLUSTER: &str = "it belongs to another cluster";
+/// The reason of [`TransportError::Refused`] if the call's handler has panicked.
+const HANDLER_PANICKED: &str = "the request's handler panicked; that node's log has the details";
 
 /// The longest body of a message, request or answer. Snapshots travel in chunks well below it.
 pub const BODY_BYTES_MAX: usize = 32 << 20;
@@ -92,6 +94,11 @@ impl TransportError {
     /// Whether the other side belongs to another cluster than this node.
     pub fn is_other_cluster(&self) -> bool {
         matches!(self, TransportError::Refused(_, reason) if reason.starts_with(OTHER_CLUSTER))
+    }
+
+    /// Whether the call's handler has panicked. Unlike after other refusals, the call may have been executed.
+    pub fn is_panic(&self) -> bool {
+        matches!(self, TransportError::Refused(_, reason) if reason == HANDLER_PANICKED)
     }
 
     /// The refusal of a body above [`BODY_BYTES_MAX`], at the sender.
