@@ -233,6 +233,8 @@ thresholds! {
     TRIGGER_PENDING_ROWS: usize = 128, 2;
     /// Keys that a constraint checks or acts on in one batch.
     FOREIGN_KEY_BATCH: usize = 1024, 3;
+    /// Object locks of one transaction up to which it keeps one for each parent row of a `GLOBAL` table.
+    GLOBAL_PARENT_LOCKS: usize = 512, 8;
     /// Keys that are looked up in other regions at once.
     REGIONAL_KEY_BATCH: usize = 8192, 3;
     /// Parent keys up to which an action locks children without first asking which keys have any.

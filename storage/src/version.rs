@@ -48,8 +48,12 @@ impl Version {
     pub const STORED_CLOSED_TIMESTAMPS: Version = Version(9);
     /// The first with relayed requests, windowed snapshots, connections for liveness, placement by bytes, and five voters for system ranges.
     pub const LARGE_CLUSTERS: Version = Version(10);
+    /// The first in which bulk changes lock exactly their rows, and as strongly as single changes do.
+    pub const EXACT_BULK_LOCKS: Version = Version(11);
+    /// The first in which schedules have time zones, and pg_cron's functions have their privileges.
+    pub const CRON_SETTINGS: Version = Version(11);
     /// The newest that this release reads and writes.
-    pub const NEWEST: Version = Version::LARGE_CLUSTERS;
+    pub const NEWEST: Version = Version::EXACT_BULK_LOCKS;
 
     /// The newest that this process reads and writes: [`Version::NEWEST`], save that a debug build can be told to be an older release, for tests of upgrades.
     pub fn newest() -> Version {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use meridian_tests::differential::servers::Meridian;
-use meridian_tests::process::Scratch;
+use meridian_tests::process::{LocalCluster, Scratch, port, wait_until};
 
 use crate::logical_replication::{At, logical_postgres, program};
 
@@ -66,6 +66,25 @@ fn a_consumer_keeps_its_slot_while_it_answers_and_loses_it_when_it_freezes() -> 
     at.run("BEGIN; INSERT INTO t SELECT g, repeat('x', 1000000) FROM generate_series(1, 40) g; COMMIT")?;
     ensure!(Command::new("kill").args(["-STOP", &child.0.id().to_string()]).status()?.success());
     at.wait_for(is_active, "f")
+}
+
+#[test]
+fn a_stream_ends_when_its_paused_node_has_lost_the_slot() -> Result<()> {
+    let scratch = Scratch::new("slot-lost")?;
+    let cluster = LocalCluster::up(&scratch.path().join("c"), port(140), &["--no-latency", "--dead-after", "600"])?;
+    let (paused, other) = (At(port(140)), At(port(150)));
+    ["CREATE TABLE t (id int PRIMARY KEY)", PUBLISH, CREATE_SLOT].iter().try_for_each(|sql| other.run(sql))?;
+    let mut first = KilledOnDrop(consumer(paused).args(["-f", "-"]).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?);
+    other.wait_for("SELECT active FROM pg_replication_slots", "t")?;
+    cluster.act("pause", 1)?;
+    let take_slot = "SELECT pg_replication_slot_advance('s', pg_current_wal_lsn())";
+    let taken = wait_until("another session gets the slot", Duration::from_secs(60), || other.run(take_slot).is_ok());
+    cluster.act("resume", 1)?;
+    taken?;
+    wait_until("the first stream ends", Duration::from_secs(60), || first.0.try_wait().is_ok_and(|status| status.is_some()))?;
+    let said = std::io::read_to_string(first.0.stderr.take().expect("a pipe"))?;
+    ensure!(said.contains("has lost its replication slot"), "{said}");
+    Ok(())
 }
 
 #[test]

@@ -394,6 +394,8 @@ pub enum Request {
     Cuts { span: Span, parts: u32 },
     /// `Split`, if a steady writer has committed in the range above `since`. Answered with `Declined` otherwise.
     SplitIfWritten { key: Key, since: Timestamp },
+    /// `WritePage` that locks all of its rows `FOR UPDATE`, because they change a unique key. From cluster version 11.
+    WriteKeyPage(Box<PageWrite>),
 }
 
 impl Request {
@@ -419,7 +421,7 @@ impl Request {
             Request::Scan(scan) => scan.lock.is_some(),
             Request::OnePhase { .. } | Request::CheckedOnePhase { .. } | Request::Intents { .. } | Request::Fill { .. } => true,
             Request::Spill { .. } | Request::BoundedOnePhase { .. } | Request::Export(_) | Request::Ingest { .. } => true,
-            Request::Load { .. } | Request::WritePage(_) => true,
+            Request::Load { .. } | Request::WritePage(_) | Request::WriteKeyPage(_) => true,
             _ => false,
         }
     }

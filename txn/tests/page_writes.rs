@@ -25,7 +25,7 @@ async fn with_page(store: &Store) -> Box<dyn KvTxn> {
 }
 
 async fn write(txn: &mut dyn KvTxn) -> bool {
-    txn.write_page(vec![(key(2), Some("page".into())), (key(4), None)]).unwrap();
+    txn.write_page(vec![(key(2), Some("page".into())), (key(4), None)], LockStrength::NoKeyUpdate).unwrap();
     txn.is_page_written().await.unwrap()
 }
 

@@ -4,6 +4,7 @@ use std::fmt;
 
 use futures::future::BoxFuture;
 use meridian_clock::Timestamp;
+use meridian_storage::Key;
 use meridian_storage::mvcc::AttemptId;
 use serde::{Deserialize, Serialize};
 
@@ -48,9 +49,12 @@ pub struct ObjectLockInfo {
 pub(crate) trait ObjectLockHolder: Send + Sync + fmt::Debug {
     fn is_active(&self) -> bool;
     fn count(&self) -> usize;
+    fn count_missing(&self, locks: &[ObjectLock]) -> usize;
     fn try_acquire(&mut self, locks: &[ObjectLock]) -> Option<Timestamp>;
     fn acquire<'a>(&'a mut self, locks: &'a [ObjectLock], wait: LockWait, queueing: Queueing) -> BoxFuture<'a, Result<Timestamp, KvError>>;
+    fn acquire_unless_busy<'a>(&'a mut self, locks: &'a [ObjectLock]) -> BoxFuture<'a, Result<Vec<Key>, KvError>>;
     fn wait_for_lease(&self) -> BoxFuture<'_, Result<(), KvError>>;
+    fn confirm(&self) -> BoxFuture<'_, Result<Option<LockCover>, KvError>>;
     fn release_to(&mut self, count: usize);
     fn commit<'a>(&'a mut self, txn: &'a mut dyn KvTxn, unlocked: bool) -> BoxFuture<'a, Result<Timestamp, KvError>>;
 }
@@ -76,6 +80,11 @@ impl ObjectLocks {
         self.0.as_ref().map_or(0, |holder| holder.count())
     }
 
+    /// How many of these strong locks the transaction does not hold.
+    pub fn count_missing(&self, locks: &[ObjectLock]) -> usize {
+        self.0.as_ref().map_or(0, |holder| holder.count_missing(locks))
+    }
+
     /// Takes weak locks if that needs no wait and no message. Answers as [`ObjectLocks::acquire`] does; `None`: call that.
     pub fn try_acquire(&mut self, locks: &[ObjectLock]) -> Option<Timestamp> {
         self.0.as_mut().map_or(Some(Timestamp::ZERO), |holder| holder.try_acquire(locks))
@@ -92,6 +101,15 @@ impl ObjectLocks {
         holder.acquire(locks, wait, queueing).await
     }
 
+    /// Takes all of these locks and returns nothing, or takes none and returns objects that other transactions hold: up to 64 from each gateway.
+    ///
+    /// # Errors
+    /// [`KvError::Retry`], as for [`ObjectLocks::acquire`].
+    pub async fn acquire_unless_busy(&mut self, locks: &[ObjectLock]) -> Result<Vec<Key>, KvError> {
+        let Some(holder) = &mut self.0 else { return Ok(Vec::new()) };
+        holder.acquire_unless_busy(locks).await
+    }
+
     /// Waits until this gateway has a lease, if the cluster's version allows leases.
     ///
     /// # Errors
@@ -99,6 +117,16 @@ impl ObjectLocks {
     pub async fn wait_for_lease(&self) -> Result<(), KvError> {
         let Some(holder) = &self.0 else { return Ok(()) };
         holder.wait_for_lease().await
+    }
+
+    /// Checks that the locks are still held: the other gateways drop the locks of a gateway that stops answering. Work that does not end in
+    /// [`ObjectLocks::commit`] calls this before it acts, and passes the answer to [`KvTxn::cover`] before it writes. `None`: no lock can be lost.
+    ///
+    /// # Errors
+    /// [`KvError::Retry`] if the locks are lost, and those of [`ObjectLocks::wait_for_lease`].
+    pub async fn confirm(&self) -> Result<Option<LockCover>, KvError> {
+        let Some(holder) = &self.0 else { return Ok(None) };
+        holder.confirm().await
     }
 
     /// Releases all locks but the first `count`.

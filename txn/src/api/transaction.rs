@@ -332,10 +332,9 @@ pub trait KvTxn: Send {
         Err(KvError::Internal("this transaction writes no pages".into()))
     }
     /// Sends new values or deletes for rows of the page that was read last, ascending by key. The outcome of the page before must be known.
-    fn write_page(&mut self, writes: Vec<(Key, Option<Bytes>)>) -> Result<(), KvError> {
-        let _ = writes;
-        Err(KvError::Internal("this transaction writes no pages".into()))
-    }
+    ///
+    /// Updated rows are locked with `strength`. [`LockStrength::Update`] for them needs cluster version 11.
+    fn write_page(&mut self, writes: Vec<(Key, Option<Bytes>)>, strength: LockStrength) -> Result<(), KvError>;
     /// Waits for the page that was sent last. `false`: none of it is written, and the caller has to read its rows again, with locks.
     async fn is_page_written(&mut self) -> Result<bool, KvError> {
         Ok(false)
@@ -411,6 +410,8 @@ pub trait KvTxn: Send {
         let _ = key;
         None
     }
+    /// How strongly it had locked `key` when the current statement began.
+    fn lock_strength_before_statement(&self, key: &Key) -> Option<LockStrength>;
     /// The lock that the transaction holds on `key` protects more than that row: the commit fails if it was lost, also if the row is written (R1).
     fn require_unbroken(&mut self, key: &Key) {
         let _ = key;
@@ -427,6 +428,15 @@ pub trait KvTxn: Send {
     async fn unlock(&mut self, keys: &[Key]) {
         let _ = keys;
     }
+    /// The transaction's locks in `span`, ascending by key. Locks that have spilled are left out.
+    fn locks_within(&self, span: &Span) -> Vec<(Key, LockStrength)>;
+    /// Weakens the lock on each key to the given strength, or releases it. No buffered write may depend on more.
+    async fn weaken_locks(&mut self, locks: &[(Key, Option<LockStrength>)]);
+    /// Whether the transaction has locked a row `FOR UPDATE` in a range whose timestamps are closed ahead. Its later snapshots may then lack the
+    /// commits of that lock's previous holders (R2), so only [`KvTxn::insist`] proves that the row has no children.
+    fn has_lock_closed_ahead(&self) -> bool;
+    /// The keys that a locking `scan` would probably lock first. Takes no lock, and the transaction does not depend on the answer.
+    async fn preview_keys(&mut self, scan: &Scan) -> Result<Vec<Key>, KvError>;
     /// Releases the locks that were taken since `savepoint`, and weakens those that were made stronger. The writes since then must not be committed.
     async fn unlock_since(&mut self, savepoint: Savepoint) {
         let _ = savepoint;

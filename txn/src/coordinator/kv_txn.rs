@@ -21,6 +21,7 @@ impl KvTxn for Txn {
         self.prefetched = None;
         self.continued_under_locks |= !self.locked.is_empty();
         self.buffer.begin_statement();
+        self.statement = self.statement.wrapping_add(1);
         if self.options.isolation == Isolation::ReadCommitted && self.options.as_of.is_none() {
             self.read_at(self.statement_snapshot());
             self.reads.forget_plain();
@@ -373,9 +374,9 @@ impl KvTxn for Txn {
         self.settle(outcome)
     }
 
-    fn write_page(&mut self, writes: Vec<(Key, Option<Bytes>)>) -> Result<(), KvError> {
+    fn write_page(&mut self, writes: Vec<(Key, Option<Bytes>)>, strength: LockStrength) -> Result<(), KvError> {
         self.check_open()?;
-        self.start_page_write(writes)
+        self.start_page_write(writes, strength)
     }
 
     async fn is_page_written(&mut self) -> Result<bool, KvError> {
@@ -462,6 +463,10 @@ impl KvTxn for Txn {
         self.lock_on(key).map(|lock| lock.strength)
     }
 
+    fn lock_strength_before_statement(&self, key: &Key) -> Option<LockStrength> {
+        self.lock_on(key)?.strength_before(self.statement)
+    }
+
     fn require_unbroken(&mut self, key: &Key) {
         self.reads.require_unbroken(key);
     }
@@ -476,6 +481,24 @@ impl KvTxn for Txn {
 
     async fn unlock(&mut self, keys: &[Key]) {
         self.unlock_keys(keys).await;
+    }
+
+    fn locks_within(&self, span: &Span) -> Vec<(Key, LockStrength)> {
+        if span.is_empty() { Vec::new() } else { self.reads.locks_within(span) }
+    }
+
+    async fn weaken_locks(&mut self, locks: &[(Key, Option<LockStrength>)]) {
+        self.weaken_row_locks(locks).await;
+    }
+
+    fn has_lock_closed_ahead(&self) -> bool {
+        self.has_lock_closed_ahead
+    }
+
+    async fn preview_keys(&mut self, scan: &Scan) -> Result<Vec<Key>, KvError> {
+        self.check_open()?;
+        let outcome = self.preview_locking_scan(scan).await;
+        self.settle(outcome)
     }
 
     async fn unlock_since(&mut self, savepoint: Savepoint) {
@@ -554,7 +577,7 @@ impl KvTxn for Txn {
             id.outcome = transaction_ids::Outcome::of(&outcome);
         }
         let position = self.finish_recording(&outcome);
-        self.let_go();
+        let release = self.let_go();
         // T3, C10: an error depends on what was seen, too.
         let seen = if controls::off(Control::SeenVersions) { Timestamp::ZERO } else { self.seen };
         let depends_on = match &outcome {
@@ -562,6 +585,7 @@ impl KvTxn for Txn {
             _ => seen,
         };
         self.gateway.wait_past(depends_on).await;
+        release.wait().await;
         if let Some(announcement) = announcement {
             object_locks::end_announcement(announcement, &outcome);
         }
@@ -587,7 +611,7 @@ impl KvTxn for Txn {
         let _stay = self.stay_if_large().await;
         if self.state != State::Done {
             self.state = State::Done;
-            self.let_go();
+            self.let_go().wait().await;
         }
         self.id = None;
     }
@@ -626,6 +650,7 @@ impl KvTxn for Txn {
         (self.buffer, self.buffer_charge) = (WriteBuffer::default(), Charge::default());
         (self.wrote_bulk, self.pinned, self.present, self.unspilled) = (false, false, None, spill::Unspilled::default());
         (self.continued_under_locks, self.read_under_locks) = (false, false);
+        self.has_lock_closed_ahead = false;
         (self.snapshot_reads, self.lease_epoch, self.id) = (SnapshotReads::default(), None, None);
         (self.reads, self.long_reads) = (ReadSet::default(), false);
         (self.hint, self.commit_floor) = (Timestamp::ZERO, Timestamp::ZERO);

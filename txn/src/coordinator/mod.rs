@@ -214,6 +214,8 @@ pub(crate) struct Txn {
     absent_at: Option<Timestamp>,
     /// The shortest time that a read in another region has taken.
     far_delay: Option<std::time::Duration>,
+    /// Counts the calls of `begin_statement`.
+    statement: u32,
     /// [`KvTxn::end_snapshot`] has lowered the isolation level of this attempt.
     snapshot_ended: bool,
     /// No client waits for it.
@@ -260,6 +262,8 @@ pub(crate) struct Txn {
     lock_requested: Timestamp,
     /// R2: the previous holders of this transaction's locks have committed below this.
     previous_holders: Timestamp,
+    /// [`KvTxn::has_lock_closed_ahead`].
+    has_lock_closed_ahead: bool,
     /// The commit must not lie below this ([`KvTxn::locked_by_others`], G4, G5).
     commit_floor: Timestamp,
     /// [`KvTxn::require_session_locks`].
@@ -308,6 +312,7 @@ impl Txn {
             contended: None,
             absent_at: None,
             far_delay: None,
+            statement: 0,
             snapshot_ended: false,
             background: false,
             lease_epoch: None,
@@ -332,6 +337,7 @@ impl Txn {
             lock_log: Vec::new(),
             lock_requested: Timestamp::ZERO,
             previous_holders: Timestamp::ZERO,
+            has_lock_closed_ahead: false,
             commit_floor: Timestamp::ZERO,
             session_locks: None,
             stats: TxnStats::default(),
@@ -551,14 +557,12 @@ impl Txn {
 
     /// Frees all locks of this attempt and forgets it. Whoever finishes the commit resolves its intents, if there are any; those of a bulk load that never got
     /// to its commit are removed here.
-    fn let_go(&mut self) {
+    fn let_go(&mut self) -> row_locks::Release {
         self.new_storage = Default::default();
         self.abandon_bulk();
         self.discard_records();
         self.forget_origin();
-        if !self.locked.is_empty() {
-            self.gateway.router.release_locks(self.attempt, std::mem::take(&mut self.locked));
-        }
+        let release = self.release_row_locks();
         if self.live.take().is_some() {
             self.gateway.router.registry.leave(self.attempt);
         }
@@ -566,6 +570,7 @@ impl Txn {
         self.held_snapshots = Default::default();
         self.lock_log.clear();
         self.session_locks = None;
+        release
     }
 }
 

@@ -18,7 +18,7 @@ use super::bulk::{Landed, send_all};
 use super::fetch::range_scan;
 use super::spill::Extent;
 use super::{State, Txn, check_size};
-use crate::api::{KvError, Page, Scan};
+use crate::api::{KvError, LockStrength, Page, Scan};
 use crate::leaseholder::covered;
 use crate::request::{Header, PageWrite, RangeScan, Request, Response, SpanRead};
 use crate::router::{Router, unexpected};
@@ -60,7 +60,7 @@ impl Txn {
         Ok(Page { rows: reply.rows, resume, handed: None })
     }
 
-    pub(super) fn start_page_write(&mut self, writes: Vec<(Key, Option<Bytes>)>) -> Result<(), KvError> {
+    pub(super) fn start_page_write(&mut self, writes: Vec<(Key, Option<Bytes>)>, strength: LockStrength) -> Result<(), KvError> {
         writes.iter().try_for_each(|(key, value)| check_size(key.len() + value.as_ref().map_or(0, Bytes::len)))?;
         let (read, is_written) = (self.pages()?.read.take().ok_or_else(no_page)?, Arc::new(AtomicBool::new(false)));
         let (span, header) = (read.span.clone(), Header { attempt: self.attempt, read_ts: read.valid_at });
@@ -76,7 +76,7 @@ impl Txn {
             spilled.note_page(Extent { span: span.clone(), first_seq: seq, has_deletes }, has_savepoints);
         }
         self.start_portion(async move {
-            let at = send_page(&router, &header, PageWrite { anchor, span, seq, writes }).await?;
+            let at = send_page(&router, &header, PageWrite { anchor, span, seq, writes }, strength).await?;
             is_written.store(at.is_some(), Ordering::Release);
             Ok(Landed { highest: at.unwrap_or(header.read_ts), locks: Vec::new() })
         });
@@ -102,10 +102,12 @@ fn fence_key(first: &[u8], header: &Header) -> Key {
 }
 
 /// Returns the timestamp of the page's intents. `None`: it is not written, and never will be.
-async fn send_page(router: &Router, header: &Header, page: PageWrite) -> Result<Option<Timestamp>, KvError> {
+async fn send_page(router: &Router, header: &Header, page: PageWrite, strength: LockStrength) -> Result<Option<Timestamp>, KvError> {
     let (anchor, seq, first) = (page.anchor.clone(), page.seq, page.writes.first().map(|(key, _)| key.clone()));
     let route = router.route(&page.span.start).await?;
-    if let Ok(Response::Pushed(at)) = router.send(&route, header, Request::WritePage(Box::new(page))).await {
+    let changes_keys = strength == LockStrength::Update && page.writes.iter().any(|(_, value)| value.is_some());
+    let request = if changes_keys { Request::WriteKeyPage(Box::new(page)) } else { Request::WritePage(Box::new(page)) };
+    if let Ok(Response::Pushed(at)) = router.send(&route, header, request).await {
         return Ok(Some(at));
     }
     let Some(first) = first.filter(|_| !Mechanism::PageFence.is_off()) else { return Ok(None) };

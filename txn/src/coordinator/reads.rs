@@ -499,7 +499,8 @@ mod tests {
     }
 
     const ALL: Columns = Columns::All;
-    const LOCK: RowLock = RowLock { strength: LockStrength::Update, granted: Timestamp::ZERO, check: LockCheck::None };
+    const LOCK: RowLock =
+        RowLock { strength: LockStrength::Update, granted: Timestamp::ZERO, check: LockCheck::None, statement: 0, earlier: None };
 
     fn version(ts: u64) -> VersionId {
         (Timestamp::from_raw(ts), AttemptId(1))

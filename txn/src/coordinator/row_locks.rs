@@ -8,16 +8,20 @@
 //! so the hint that comes with the lock lies above it, and the next snapshot is not taken below the hint.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use futures::future::join_all;
 use meridian_clock::Timestamp;
 use meridian_clock::controls::{self, Control};
+use meridian_clock::thresholds::PAGE_BYTES;
 use meridian_storage::{Key, Span, Version};
 use rustc_hash::{FxHashMap, FxHashSet};
+use tokio::task::JoinHandle;
 
 use super::Txn;
-use crate::api::{KvError, LOCK_CHECKS, LockStrength, RetryCause, Savepoint};
-use crate::request::{ONE_PHASE_REACH, Request, Response};
+use super::fetch::range_scan;
+use crate::api::{KvError, LOCK_CHECKS, LockStrength, RetryCause, Savepoint, Scan};
+use crate::request::{ONE_PHASE_REACH, RangeScan, Request, Response};
 use crate::router::{Backoff, SendError, unexpected};
 
 /// Requests to release single locks that are under way at once.
@@ -47,6 +51,10 @@ pub struct RowLock {
     pub granted: Timestamp,
     /// What the commit checks.
     pub check: LockCheck,
+    /// The number of the statement that last asked for it.
+    pub statement: u32,
+    /// How strong it was before that statement.
+    pub earlier: Option<LockStrength>,
 }
 
 impl RowLock {
@@ -55,7 +63,13 @@ impl RowLock {
         let Some(before) = before else { return self };
         // A lock that only avoided conflicts so far may have been lost without harm.
         let granted = if before.check == LockCheck::None { self.granted } else { before.granted };
-        RowLock { strength: self.strength.max(before.strength), granted, check: self.check.max(before.check) }
+        let earlier = before.strength_before(self.statement);
+        RowLock { strength: self.strength.max(before.strength), granted, check: self.check.max(before.check), earlier, ..self }
+    }
+
+    /// How strong it was when `statement`, the current one, began.
+    pub fn strength_before(&self, statement: u32) -> Option<LockStrength> {
+        if self.statement == statement { self.earlier } else { Some(self.strength) }
     }
 }
 
@@ -68,7 +82,42 @@ pub(super) enum Logged {
     Span(Span),
 }
 
+/// The end of a transaction waits so long for the release of its locks.
+const RELEASE_WAIT_MAX: Duration = Duration::from_millis(250);
+/// It does not wait for other regions if a round trip there takes longer than this.
+const RELEASE_DISTANCE_MAX: Duration = Duration::from_millis(20);
+
+/// The release of locks on other nodes. It goes on if the value is dropped.
+pub(super) struct Release(Option<JoinHandle<()>>);
+
+impl Release {
+    /// After this, `SKIP LOCKED` and `NOWAIT` find the rows free.
+    pub async fn wait(self) {
+        if let Some(task) = self.0 {
+            _ = tokio::time::timeout(RELEASE_WAIT_MAX, task).await;
+        }
+    }
+}
+
 impl Txn {
+    /// Releases all row locks. A distant range gets the message before any request that follows the transaction's end can travel there.
+    pub(super) fn release_row_locks(&mut self) -> Release {
+        if self.locked.is_empty() {
+            return Release(None);
+        }
+        let (router, mut spans) = (&self.gateway.router, std::mem::take(&mut self.locked));
+        if self.far_delay.is_some_and(|delay| delay > RELEASE_DISTANCE_MAX) {
+            router.release_locks(self.attempt, spans.extract_if(.., |span| router.distance_of(&span.start).regions > 0).collect());
+        }
+        Release(router.release_locks(self.attempt, spans))
+    }
+
+    /// A commit in one phase has released the locks in its range, so the transaction does not wait for them. The message is for locks whose
+    /// requests were still under way.
+    pub(super) fn released_by_commit(&mut self, range: &Span) {
+        self.gateway.router.release_locks(self.attempt, self.locked.extract_if(.., |span| range.covers(span)).collect());
+    }
+
     /// Whether the commit checks locks.
     pub(super) fn checks_locks(&self) -> bool {
         self.gateway.router.all_know(LOCK_CHECKS) && !controls::off(Control::UnbrokenLocks) && !controls::off(Control::LockValidation)
@@ -106,12 +155,15 @@ impl Txn {
         if !closed_ahead || check == LockCheck::Always {
             self.previous_holders = self.previous_holders.max(hint);
         }
+        let lock = RowLock { strength, granted: hint, check, statement: self.statement, earlier: None };
         if !closed_ahead {
-            return RowLock { strength, granted: hint, check };
+            return lock;
         }
-        // Such a hint may lie beyond the next epoch. The parent of a foreign key in such a range is protected by R5.
-        let check = if check == LockCheck::Reference { LockCheck::None } else { check };
-        RowLock { strength, granted: self.lock_requested, check }
+        self.has_lock_closed_ahead |= strength == LockStrength::Update;
+        // A child insists if it knows that every remover of this parent validates its search for children (R5). That spares the trip of the check.
+        let check = if check == LockCheck::Reference && self.insists { LockCheck::None } else { check };
+        // Such a hint may lie beyond the next epoch.
+        RowLock { granted: self.lock_requested, check, ..lock }
     }
 
     /// Call before a lock request is sent.
@@ -192,6 +244,31 @@ impl Txn {
         let strict = self.strict();
         keys.iter().for_each(|key| self.reads.restore_lock(key, None, strict));
         self.send_unlocks(keys).await;
+    }
+
+    /// See `KvTxn::weaken_locks`.
+    pub(super) async fn weaken_row_locks(&mut self, locks: &[(Key, Option<LockStrength>)]) {
+        let strict = self.strict();
+        for (key, strength) in locks {
+            let weaker = self.lock_on(key).zip(*strength).map(|(lock, strength)| RowLock { strength: strength.min(lock.strength), ..lock });
+            self.reads.restore_lock(key, weaker, strict);
+        }
+        self.send_unlocks(&locks.iter().map(|(key, _)| key.clone()).collect::<Vec<_>>()).await;
+    }
+
+    /// See `KvTxn::preview_keys`. It reads one range, as the store has it.
+    pub(super) async fn preview_locking_scan(&mut self, scan: &Scan) -> Result<Vec<Key>, KvError> {
+        if scan.span.is_empty() {
+            return Ok(Vec::new());
+        }
+        let bytes = if scan.limit_bytes == 0 { PAGE_BYTES.get() } else { scan.limit_bytes };
+        let request = RangeScan { takes_over: false, ..range_scan(scan, &scan.span, None, false, 0, bytes) };
+        match self.scan_range(self.header(), request).await {
+            Ok((_, reply)) => Ok(reply.rows.into_iter().map(|(key, _)| key).filter(|key| !self.buffer.writes(key)).collect()),
+            // The locking scan reports this error if it meets the same row.
+            Err(KvError::Program(_)) => Ok(Vec::new()),
+            Err(error) => Err(error),
+        }
     }
 
     /// Releases the locks on `keys`, so that no rollback to a savepoint has to.

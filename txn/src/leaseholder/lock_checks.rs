@@ -18,8 +18,8 @@
 //! A child's lock on its parent needs less: the parent must exist, and no other transaction may be deleting it. So that lock is taken again if it was lost.
 
 use meridian_clock::Timestamp;
-use meridian_storage::mvcc::AttemptId;
-use meridian_storage::{Key, Span};
+use meridian_storage::mvcc::{self, AttemptId};
+use meridian_storage::{Key, Reader, Span};
 
 use super::locks::Acquired;
 use super::range::{Blocked, Inner, RangeState};
@@ -39,6 +39,16 @@ pub(super) fn check_read(inner: &mut Inner, attempt: AttemptId, read: &PointRead
         },
         Columns::All | Columns::Existence | Columns::Some(_) => Ok(()),
     }
+}
+
+/// A parent whose lock was lost may have been deleted above the child's commit timestamp, by a transaction that has not seen the child.
+pub(super) fn check_not_deleted(reader: &dyn Reader, attempt: AttemptId, key: &Key) -> Result<(), Blocked> {
+    let is_deleted = match mvcc::intent(reader, key)?.filter(|intent| !intent.head().is_lock_only()) {
+        Some(intent) if intent.attempt == attempt => false,
+        Some(intent) if intent.value.is_none() => true,
+        _ => mvcc::get(reader, key, Timestamp::MAX)?.is_some_and(|version| version.value.is_none()),
+    };
+    if is_deleted { Err(RetryCause::LockLost.at(key.clone()).into()) } else { Ok(()) }
 }
 
 /// R1 for the lock that was answered with the hint `granted`.

@@ -105,7 +105,7 @@ use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use crate::api::{KvError, LOCK_CHECKS, Program, ProgramEvaluator};
+use crate::api::{KvError, LOCK_CHECKS, LockStrength, Program, ProgramEvaluator};
 use crate::config::Config;
 use crate::request::{Header, PointGet, PointReply, RangeScan, Refusal, Request, Response, ScanReply, storage_error};
 use cache::{Cache, Memory};
@@ -604,9 +604,8 @@ impl Leaseholders {
             Request::Fill { entries, .. } | Request::Load { entries } => entries.len(),
             Request::Ingest { entries } => entries.len(),
             // Only large transactions send this.
-            Request::ResolveSpan { .. } | Request::RollBackSpilled { .. } | Request::WritePieces { .. } | Request::WritePage(_) => {
-                usize::MAX
-            }
+            Request::ResolveSpan { .. } | Request::RollBackSpilled { .. } | Request::WritePieces { .. } => usize::MAX,
+            Request::WritePage(_) | Request::WriteKeyPage(_) => usize::MAX,
             _ => 0,
         };
         let is_ingested = matches!(request, Request::Fill { .. } | Request::Ingest { .. } | Request::Load { .. });
@@ -659,7 +658,8 @@ impl Leaseholders {
             Request::Fill { since, entries } => self.try_fill(state, header, *since, entries),
             Request::Ingest { entries } => self.try_ingest(state, header, entries),
             Request::Load { entries } => self.try_load(state, header, entries),
-            Request::WritePage(page) => self.try_write_page(state, header, page),
+            Request::WritePage(page) => self.try_write_page(state, header, page, LockStrength::NoKeyUpdate),
+            Request::WriteKeyPage(page) => self.try_write_page(state, header, page, LockStrength::Update),
             Request::FencePage { anchor, key } => self.try_fence_page(state, header, anchor, key),
             Request::FindPage { key, seq } => self.try_find_page(state, header, key, *seq),
             Request::Spill { anchor, writes, marks } => self.try_spill(state, header, anchor, writes, marks),

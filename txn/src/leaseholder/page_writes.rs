@@ -19,7 +19,14 @@ use crate::request::{Header, PageWrite, Response};
 const REFUSED: Outcome = Outcome::Answer(Response::Done);
 
 impl Leaseholders {
-    pub(super) fn try_write_page(&self, state: &Arc<RangeState>, header: &Header, page: &PageWrite) -> Result<Outcome, Blocked> {
+    /// Updated rows are locked with `strength`, and deleted ones `FOR UPDATE`.
+    pub(super) fn try_write_page(
+        &self,
+        state: &Arc<RangeState>,
+        header: &Header,
+        page: &PageWrite,
+        strength: LockStrength,
+    ) -> Result<Outcome, Blocked> {
         let (PageWrite { anchor, span, seq, writes }, lease) = (page, state.lease_at(header.read_ts)?);
         let (latches, at) = {
             let mut inner = state.lock();
@@ -45,7 +52,7 @@ impl Leaseholders {
         }
         let mut intents = SpillBatch::new(header.attempt, anchor, writes.len());
         for (key, value) in writes {
-            let strength = if value.is_some() { LockStrength::NoKeyUpdate } else { LockStrength::Update };
+            let strength = if value.is_some() { strength } else { LockStrength::Update };
             intents.put_intent(key, at, *seq, strength as u8, false, Some(value.as_ref()));
         }
         state.lock().settled.lays();

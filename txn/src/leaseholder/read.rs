@@ -19,7 +19,7 @@ use super::cache::rows::Ticket;
 use super::cache::{Known, gaps, runs};
 use super::dead_runs::Skip;
 use super::disk_wait::Loads;
-use super::lock_checks::{check_read, least_hint};
+use super::lock_checks::{check_not_deleted, check_read, least_hint};
 use super::locks::Acquired;
 use super::misses::{self, Mode, OnMiss};
 use super::range::{Blocked, Inner, RangeState};
@@ -516,6 +516,9 @@ impl Leaseholders {
         };
         for point in asked {
             let key = &point.key;
+            if point.columns == Columns::Referenced {
+                check_not_deleted(reader, header.attempt, key)?;
+            }
             let intent = mvcc::intent(reader, key)?.filter(|intent| self.in_the_way(intent.head(), header.attempt, at));
             let now = match intent.map_or(Ok(None), |intent| self.read_reported(state, key, intent, at))? {
                 None => mvcc::get(reader, key, at)?,

@@ -54,6 +54,7 @@ use meridian_storage::mvcc::AttemptId;
 use meridian_storage::{ActiveVersion, Key, Span};
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
 use crate::api::{CallHandler, KvError, Trips};
@@ -460,6 +461,7 @@ impl Router {
                 remote_reads::count(trailer);
                 Ok(answer)
             }
+            Err(error) if error.is_panic() => Err(SendError::NoAnswer(error.to_string())),
             Err(TransportError::NoAnswer(_)) => {
                 self.links.failed(node);
                 Err(SendError::NoAnswer(format!("no answer from {node}")))
@@ -603,8 +605,8 @@ impl Router {
         &self.leaseholders
     }
 
-    /// Frees an attempt's locks in `spans`: at once where they are on this node, else behind the caller's back.
-    pub(crate) fn release_locks(self: &Arc<Self>, attempt: AttemptId, spans: Vec<Span>) {
+    /// Frees an attempt's locks in `spans`: at once where they are on this node, and elsewhere in the task that it returns.
+    pub(crate) fn release_locks(self: &Arc<Self>, attempt: AttemptId, spans: Vec<Span>) -> Option<JoinHandle<()>> {
         let mut remote: Vec<Span> = Vec::new();
         for mut span in spans {
             while !span.is_empty() {
@@ -617,10 +619,10 @@ impl Router {
             }
         }
         if remote.is_empty() || tokio::runtime::Handle::try_current().is_err() {
-            return;
+            return None;
         }
         let me = self.clone();
-        self.tasks.spawn(async move {
+        Some(self.tasks.spawn(async move {
             let header = Header { attempt, read_ts: Timestamp::ZERO };
             for mut span in me.release_in_known_ranges(&header, remote).await {
                 while !span.is_empty() {
@@ -631,7 +633,7 @@ impl Router {
                     span.start = route.span.end.clone();
                 }
             }
-        });
+        }))
     }
 
     /// Releases the locks in those of `spans` that lie in one known range. Returns the others, and those without an answer.

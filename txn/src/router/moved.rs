@@ -51,7 +51,7 @@ pub(super) fn first_key(request: &Request) -> Option<&Key> {
         | Request::FencePage { key, .. }
         | Request::FindPage { key, .. }
         | Request::Standing { key } => Some(key),
-        Request::WritePage(page) => Some(&page.span.start),
+        Request::WritePage(page) | Request::WriteKeyPage(page) => Some(&page.span.start),
         Request::Spill { writes, .. } => writes.first().map(|write| &write.key),
         Request::UnlockKeys { keys } => keys.first().map(|(key, _)| key),
         Request::SpillLocks { locks, .. } => locks.first().map(|lock| &lock.key),

@@ -1,11 +1,13 @@
 //! Answers what other nodes ask of this one.
 
+use std::panic::AssertUnwindSafe;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures::FutureExt as _;
 use futures::future::join_all;
 use meridian_clock::heavy;
 use meridian_replication::api::{NodeId, NotLeaseholder, RangeId};
@@ -16,7 +18,7 @@ use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
 use super::{ELECTION_PATIENCE, LOCK_CALL_TIMEOUT, NEWS_CHECK, Router, SendError, near, remote_reads, spans};
-use crate::api::{LockInfo, SessionId};
+use crate::api::{KvError, LockInfo, SessionId};
 use crate::attempt;
 use crate::leaseholder::RangeState;
 use crate::request::{Batch, Envelope, ONE_PHASE_REACH, Refusal, Request, Response};
@@ -84,7 +86,16 @@ impl Router {
         if self.all_know(Version::LARGE_CLUSTERS) { remote_reads::append(answer, reads) } else { Ok(answer) }
     }
 
+    /// A panic fails a read at once. A write may have taken effect before it, so its sender has to find out, as after a lost answer.
     async fn serve_batch(&self, batch: Batch) -> Result<Response, Refusal> {
+        let is_read = matches!(batch.request, Request::Get { .. } | Request::Scan(_) | Request::Scans { .. });
+        AssertUnwindSafe(pin!(self.serve_parts(batch))).catch_unwind().await.unwrap_or_else(|_| {
+            let message = format!("a read panicked on {}; that node's log has the details", self.node);
+            Err(if is_read { Refusal::Kv(KvError::Internal(message)) } else { Refusal::NotAnswered(self.node) })
+        })
+    }
+
+    async fn serve_parts(&self, batch: Batch) -> Result<Response, Refusal> {
         match batch.request.detach() {
             (Request::CheckedOnePhase { elsewhere, mut at, writes, reads }, attachment) => {
                 let (header, reach, mut pushes) = (batch.header, at.plus(ONE_PHASE_REACH), 0);

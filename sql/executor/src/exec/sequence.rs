@@ -345,8 +345,8 @@ async fn take(
         (grant.numbers, Some(grant))
     } else {
         let mut taken = None;
-        Box::pin(change(key, cx, &mut |stored| {
-            let state = stored.unwrap_or_else(|| CountState::fresh(&rule));
+        Box::pin(change(std::slice::from_ref(key), cx, &mut |stored| {
+            let state = stored[0].unwrap_or_else(|| CountState::fresh(&rule));
             let numbers = rule.numbers(state, cache).ok_or_else(|| at_its_end(relation, sequence))?;
             taken = Some(numbers);
             Ok(vec![(key.clone(), rule.after(&numbers))])
@@ -382,9 +382,22 @@ async fn setval(oid: Oid, value: i64, called: bool, cx: &mut ExecContext<'_>) ->
         ));
     }
     let (key, rows) = (sequence_key(oid), Counters::of(&relation).rows(CountState { last: value, called }));
-    match cx.txn.own_write(&key) {
-        Some(_) => rows.into_iter().try_for_each(|(key, state)| cx.put(key, state.encode(), Expect::AsRead))?,
-        None => change(&key, cx, &mut |_| Ok(rows.clone())).await?,
+    // A session that skips ahead of its own last value does not know how far the other regions are. Their counters must not go back.
+    let skips_ahead = cx.sequences.current.get(&oid).is_some_and(|current| *current <= value);
+    let (own, _) = counter_of(&relation, cx)?;
+    let forward_only = rows.iter().map(|(key, _)| key).filter(|other| skips_ahead && **other != key && **other != own);
+    let compared: Vec<Key> = [&key].into_iter().chain(forward_only).cloned().collect();
+    let to_write = |stored: &[Option<CountState>]| -> CounterRows {
+        let used = |state: CountState| i128::from(state.last) - i128::from(!state.called);
+        let stored_at = |key: &Key| compared.iter().zip(stored).skip(1).find(|(other, _)| *other == key).and_then(|(_, state)| *state);
+        rows.iter().filter(|(key, state)| stored_at(key).is_none_or(|stored| used(stored) < used(*state))).cloned().collect()
+    };
+    if cx.txn.own_write(&key).is_some() {
+        let own_state = |key: &Key| cx.txn.own_write(key).flatten().map(|row| CountState::decode(&row)).transpose();
+        let stored = compared.iter().map(own_state).collect::<Result<Vec<_>, _>>().map_err(kv_error)?;
+        to_write(&stored).into_iter().try_for_each(|(key, state)| cx.put(key, state.encode(), Expect::AsRead))?;
+    } else {
+        change(&compared, cx, &mut |stored| Ok(to_write(stored))).await?;
     }
     cx.sequences.forget(oid);
     if called {
@@ -395,24 +408,17 @@ async fn setval(oid: Oid, value: i64, called: bool, cx: &mut ExecContext<'_>) ->
 
 type CounterRows = Vec<(Key, CountState)>;
 
-/// Changes a sequence's state in a transaction of its own. `compute` gives its new rows from the one at `key`.
+/// Changes a sequence's state in a transaction of its own. `compute` gives its new rows from those at `keys`.
 async fn change(
-    key: &Key,
+    keys: &[Key],
     cx: &mut ExecContext<'_>,
-    compute: &mut (dyn FnMut(Option<CountState>) -> Result<CounterRows> + Send),
+    compute: &mut (dyn FnMut(&[Option<CountState>]) -> Result<CounterRows> + Send),
 ) -> Result<()> {
     let mut txn = cx.kv.begin(TxnOptions { session: SessionId(cx.session.backend_pid), ..TxnOptions::default() });
     let lock = Some(Locking { strength: LockStrength::Update, wait: LockWait::Block(cx.lock_timeout) });
     for _ in 0..ATTEMPTS_MAX {
-        let attempt = async {
-            let got = txn.get(vec![Get { key: key.clone(), columns: Columns::All, lock }]).await?;
-            let stored = match got.into_iter().next() {
-                Some(Got::Value(Some(bytes))) => Some(bytes),
-                _ => None,
-            };
-            Ok::<_, KvError>(stored)
-        };
-        let stored = match cx.cancel.run(attempt).await? {
+        let gets = keys.iter().map(|key| Get { key: key.clone(), columns: Columns::All, lock }).collect();
+        let stored = match cx.cancel.run(txn.get(gets)).await? {
             Ok(stored) => stored,
             Err(KvError::Retry { .. } | KvError::Deadlock { .. }) => {
                 txn.restart();
@@ -420,7 +426,8 @@ async fn change(
             }
             Err(error) => return Err(kv_error(error)),
         };
-        for (key, state) in compute(stored.map(|row| CountState::decode(&row)).transpose().map_err(kv_error)?)? {
+        let state_of = |got: &Got| if let Got::Value(Some(row)) = got { CountState::decode(row).map(Some) } else { Ok(None) };
+        for (key, state) in compute(&stored.iter().map(state_of).collect::<Result<Vec<_>, _>>().map_err(kv_error)?)? {
             txn.put(key, state.encode(), Expect::AsRead).map_err(kv_error)?;
         }
         // Not to be cancelled half-way: a commit given up on may still have happened.

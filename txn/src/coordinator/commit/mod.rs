@@ -239,7 +239,10 @@ impl Txn {
             one_phase &= !delegate.is_some_and(|node| may_delegate && self.validation_takes_trip(node, &groups[0].0, at));
             if one_phase && groups.len() == 1 && !progress.has_intents() {
                 match self.one_phase(&groups[0].0, writes, at, &mut on_the_way, progress).await? {
-                    Round::Committed(at) => return Ok(at),
+                    Round::Committed(at) => {
+                        self.released_by_commit(&groups[0].0.span);
+                        return Ok(at);
+                    }
                     Round::Again => {
                         let what = "the range of this transaction's writes does not answer";
                         backoff.pause_at(&router, anchor, what).await?;

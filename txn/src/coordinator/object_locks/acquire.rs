@@ -110,6 +110,7 @@ impl<'a> Acquisition<'a> {
             };
             if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
                 let key = first.object.clone();
+                self.locks.busy = blockers.into_iter().map(|blocker| blocker.object).collect();
                 return Err(if matches!(wait, LockWait::Block(_)) {
                     KvError::LockTimeout { key }
                 } else {

@@ -62,6 +62,19 @@ impl LockStack {
         state.members.serving().map(|serving| self.cover_of(serving)).ok_or_else(lease_lost)
     }
 
+    /// [`ObjectLocks::confirm`](crate::api::ObjectLocks::confirm).
+    pub(super) async fn confirm_held(&self) -> Result<Option<LockCover>, KvError> {
+        let Some(id) = self.holder.filter(|_| self.is_active() && !controls::off(Control::GatewayLease)) else { return Ok(None) };
+        wait_for_lease(&self.gateway).await?;
+        let locks = &self.gateway.object_locks;
+        let state = locks.state.read();
+        let is_held_in = |epoch: u64| match state.table.holder(id) {
+            Some(holder) => holder.epoch == epoch || holder.epoch == NO_EPOCH && !state.table.is_violated(id),
+            None => self.slot.is_some_and(|slot| locks.fast_path.has(slot, epoch)),
+        };
+        state.members.serving().filter(|(epoch, _)| is_held_in(*epoch)).map(|serving| Some(self.cover_of(serving))).ok_or_else(lease_lost)
+    }
+
     /// The cover of a holder that is on the fast path in the present epoch.
     fn fast_cover(&mut self, gateway: &Gateway, now: Timestamp) -> Option<LockCover> {
         let state = gateway.object_locks.state.read();

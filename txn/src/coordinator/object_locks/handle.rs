@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use meridian_clock::Timestamp;
+use meridian_storage::Key;
 use meridian_storage::mvcc::AttemptId;
 
 use super::State;
@@ -12,7 +13,7 @@ use super::fast_path::Slot;
 use super::lease::{is_active, wait_for_lease};
 use super::messages::{broadcast, shared_state};
 use super::table::{Request, Update};
-use crate::api::{KvError, KvTxn, LockWait, ObjectLock, ObjectLockHolder, Queueing, SessionId};
+use crate::api::{KvError, KvTxn, LockCover, LockWait, ObjectLock, ObjectLockHolder, Queueing, SessionId};
 use crate::coordinator::{Gateway, next_attempt};
 use crate::request::ONE_PHASE_REACH;
 
@@ -27,20 +28,32 @@ pub(crate) struct LockStack {
     /// The entry in the lock tables. An id is not used again once its stack was empty, so a late message cannot release newer locks.
     pub(super) holder: Option<AttemptId>,
     /// Where the holder began on the fast path, until it is known to be in the table.
-    slot: Option<Slot>,
+    pub(super) slot: Option<Slot>,
     /// The number of confirmed locks.
     count: usize,
     /// Other gateways have heard of the holder.
     shared: bool,
     /// G4: the transaction commits above this timestamp.
     pub(super) floor: Timestamp,
+    /// The objects that were in the way of the last request which gave up.
+    pub(super) busy: Vec<Key>,
     /// A commit is under way, or its outcome is unknown.
     pub(in crate::coordinator) in_doubt: bool,
 }
 
 impl LockStack {
     pub(crate) fn new(gateway: Arc<Gateway>, session: SessionId) -> Self {
-        LockStack { gateway, session, holder: None, slot: None, count: 0, shared: false, floor: Timestamp::ZERO, in_doubt: false }
+        LockStack {
+            gateway,
+            session,
+            holder: None,
+            slot: None,
+            count: 0,
+            shared: false,
+            floor: Timestamp::ZERO,
+            busy: Vec::new(),
+            in_doubt: false,
+        }
     }
 
     /// The holder's slot on the fast path. A new holder begins there.
@@ -188,6 +201,11 @@ impl ObjectLockHolder for LockStack {
         self.count
     }
 
+    fn count_missing(&self, locks: &[ObjectLock]) -> usize {
+        let table = &self.gateway.object_locks.state.read().table;
+        locks.iter().filter(|lock| !self.holder.is_some_and(|holder| table.holds(holder, lock))).count()
+    }
+
     fn try_acquire(&mut self, locks: &[ObjectLock]) -> Option<Timestamp> {
         let gateway = self.gateway.clone();
         if locks.iter().any(ObjectLock::is_global) {
@@ -203,8 +221,22 @@ impl ObjectLockHolder for LockStack {
         Box::pin(self.wait_for_locks(locks, wait, queueing))
     }
 
+    fn acquire_unless_busy<'a>(&'a mut self, locks: &'a [ObjectLock]) -> BoxFuture<'a, Result<Vec<Key>, KvError>> {
+        Box::pin(async move {
+            match self.wait_for_locks(locks, LockWait::NoWait, Queueing::Fair).await {
+                Ok(_) => Ok(Vec::new()),
+                Err(KvError::LockNotAvailable { .. }) => Ok(std::mem::take(&mut self.busy)),
+                Err(error) => Err(error),
+            }
+        })
+    }
+
     fn wait_for_lease(&self) -> BoxFuture<'_, Result<(), KvError>> {
         Box::pin(async { if self.is_active() { wait_for_lease(&self.gateway).await } else { Ok(()) } })
+    }
+
+    fn confirm(&self) -> BoxFuture<'_, Result<Option<LockCover>, KvError>> {
+        Box::pin(self.confirm_held())
     }
 
     fn release_to(&mut self, count: usize) {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use meridian_storage::row::has_references;
 use meridian_txn::api::LockStrength;
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::key_locks::{KeyLocks, StoredRows};
 use super::merge::fill;
@@ -11,6 +11,8 @@ use super::writer::{Entry, TableWriter, UniqueKeys};
 use crate::catalog::descriptor::IndexDescriptor;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::context::{ExecContext, table_of};
+use crate::exec::fk::regional::is_untouched;
+use crate::exec::fk::regional_conflicts::{Search, propose_where_found};
 use crate::exec::large_values::PAGE_BYTES;
 use crate::exec::{fk, subquery};
 use crate::plan::node::{ConflictUpdate, Insert, OnConflict};
@@ -64,15 +66,45 @@ impl<'a> Upsert<'a> {
         Err(error.of_relation(&cx.catalog, &self.insert.table).constraint(&index.name))
     }
 
-    /// Reads the keys of all rows in one round, and the rows behind conflicting secondary entries in another.
+    /// Finds and locks the rows that are in the way of `rows`.
     pub async fn lock(&self, rows: &mut [Vec<Datum>], cx: &mut ExecContext<'_>) -> Result<Locked> {
-        let Upsert { writer, insert, conflict } = *self;
         self.must_be_immediate(cx)?;
-        fk::regional::propose_where_found(&insert.table, &conflict.arbiters, &insert.checks, rows, cx).await?;
+        if self.insert.table.by_row().is_some() {
+            return Box::pin(self.lock_in_any_region(rows, cx)).await;
+        }
+        self.lock_keys(rows, &mut Vec::new(), cx).await
+    }
+
+    async fn lock_in_any_region(&self, rows: &mut [Vec<Datum>], cx: &mut ExecContext<'_>) -> Result<Locked> {
+        let (table, mut search) = (&self.insert.table, Search::First);
+        loop {
+            let mut found = propose_where_found(table, &self.conflict.arbiters, &self.insert.checks, rows, search, cx).await?;
+            if self.conflict.update.is_none() {
+                cx.txn.unlock(&std::mem::take(&mut found.locks)).await;
+            }
+            let locked = self.lock_keys(rows, &mut found.locks, cx).await?;
+            // Unless the statement has removed it itself, such a row may be in another region now.
+            let has_left = |entry: &Bytes| locked.known.get(entry) == Some(&None) && cx.txn.own_write(entry).is_none();
+            if !found.entries.iter().any(has_left) {
+                return Ok(locked);
+            }
+            found.locks.retain(|key| cx.txn.lock_strength(key).is_some());
+            cx.txn.unlock(&found.locks).await;
+            found.undo(table, rows)?;
+            search = Search::Again;
+            cx.cancel.go_on().await?;
+        }
+    }
+
+    /// Reads the keys of all rows in one round, and the rows behind conflicting secondary entries in another.
+    ///
+    /// `releasable`: locks that the statement gives up before it waits for a row. Those that it takes here in a table with regions are added.
+    async fn lock_keys(&self, rows: &[Vec<Datum>], releasable: &mut Vec<Bytes>, cx: &mut ExecContext<'_>) -> Result<Locked> {
+        let Upsert { writer, insert, conflict } = *self;
         let mut known = UniqueKeys::default();
         let mut entries = Vec::with_capacity(rows.len());
         let mut keys = Vec::new();
-        for row in rows.iter() {
+        for row in rows {
             let of_row = writer.entries_with_calls(row, &insert.checks, cx).await?;
             keys.extend(of_row.iter().filter(|e| writer.is_checked(e)).map(|e| e.key.clone()));
             entries.push(of_row);
@@ -94,11 +126,53 @@ impl<'a> Upsert<'a> {
             Some(update) => (self.lock_strength(update)?, &conflict.arbiters[..]),
             None => (LockStrength::NoKeyUpdate, &[][..]),
         };
-        let stored = KeyLocks { writer, strength, arbiters }.take(keys, &mut known, cx).await?;
+        let new: Vec<Bytes> = keys.iter().filter(|key| insert.table.by_row().is_some() && is_untouched(key, cx)).cloned().collect();
+        let locks = KeyLocks { writer, strength, arbiters };
+        let needs_all = |entry: &Entry| !writer.is_checked(entry) || self.is_arbiter(entry);
+        let stored = if entries.iter().flatten().all(needs_all) || keys.iter().any(|key| cx.txn.would_guess(key)) {
+            locks.take_or_release(keys, releasable, &mut known, cx).await?
+        } else {
+            Box::pin(self.lock_arbiters_first(&locks, keys, &entries, releasable, &mut known, cx)).await?
+        };
+        releasable.extend(new);
         let mut rows = self.first_page(&mut entries, stored, cx)?;
         cx.load_rows(&mut rows, &writer.reader, true).await?;
         let existing = rows.into_iter().map(|(asked, key, row)| Ok((asked, writer.decode(&key, &row)?))).collect::<Result<_>>()?;
         Ok(Locked { entries, known, existing })
+    }
+
+    /// A row that is not inserted needs only its keys in the arbiters. The statement neither waits for its other keys nor keeps them locked.
+    /// It still takes one round for all `keys` if none is busy.
+    async fn lock_arbiters_first(
+        &self,
+        locks: &KeyLocks<'_>,
+        keys: Vec<Bytes>,
+        entries: &[Vec<Entry>],
+        releasable: &[Bytes],
+        known: &mut UniqueKeys,
+        cx: &mut ExecContext<'_>,
+    ) -> Result<StoredRows> {
+        let needed = |known: &UniqueKeys, may_insert: bool| {
+            let has_conflict = |of_row: &[Entry]| of_row.iter().any(|e| self.is_arbiter(e) && matches!(known.get(&e.key), Some(Some(_))));
+            let mut needed = FxHashSet::default();
+            for of_row in entries {
+                let is_inserted = may_insert && !has_conflict(of_row);
+                needed.extend(of_row.iter().filter(|entry| is_inserted || self.is_arbiter(entry)).map(|entry| &entry.key));
+            }
+            keys.iter().filter(|key| needed.contains(key)).cloned().collect::<Vec<Bytes>>()
+        };
+        let mut spare: Vec<Bytes> = keys.iter().filter(|key| is_untouched(key, cx)).cloned().collect();
+        let Some(stored) = locks.try_take(keys.clone(), known, cx).await? else {
+            let stored = locks.take_or_release(needed(known, false), releasable, known, cx).await?;
+            self.writer.learn(needed(known, true), known, cx).await?;
+            return Ok(stored);
+        };
+        let kept: FxHashSet<Bytes> = needed(known, true).into_iter().chain(stored.values().map(|(row, _)| row.clone())).collect();
+        // A statement that commits at once spares the round trip for keys that no row has.
+        spare.retain(|key| !kept.contains(key) && (!cx.autocommit || matches!(known.get(key), Some(Some(_)))));
+        spare.iter().for_each(|key| _ = known.remove(key));
+        cx.txn.unlock(&spare).await;
+        Ok(stored)
     }
 
     /// Keeps as many proposed rows as have one page of large values in their way. Returns the rows in their way.
@@ -133,15 +207,22 @@ impl<'a> Upsert<'a> {
     }
 
     /// What is in the way of `row`, which has these entries.
-    pub async fn met(&self, row: &[Datum], entries: &[Entry], locked: &Locked, cx: &mut ExecContext<'_>) -> Result<Met<'a>> {
+    pub async fn met(&self, row: &[Datum], entries: &[Entry], locked: &mut Locked, cx: &mut ExecContext<'_>) -> Result<Met<'a>> {
         let Upsert { writer, insert, conflict } = *self;
         let taken = entries.iter().find(|e| self.is_arbiter(e) && matches!(locked.known.get(&e.key), Some(Some(_))));
         match (taken, &conflict.update) {
-            (None, None) if fk::exclude::excludes(table_of(&insert.table)?) => {
-                let is_excluded = fk::exclude::is_excluded(&insert.table, &conflict.arbiters, row, &insert.checks, cx).await?;
-                Ok(if is_excluded { Met::Skip } else { Met::Nothing })
+            (None, update) => {
+                if update.is_none()
+                    && fk::exclude::excludes(table_of(&insert.table)?)
+                    && fk::exclude::is_excluded(&insert.table, &conflict.arbiters, row, &insert.checks, cx).await?
+                {
+                    return Ok(Met::Skip);
+                }
+                // An earlier row of the statement may have moved the row that was in the way.
+                let unlocked = entries.iter().filter(|entry| writer.is_checked(entry) && !locked.known.contains_key(&entry.key));
+                writer.learn(unlocked.map(|entry| entry.key.clone()).collect(), &mut locked.known, cx).await?;
+                Ok(Met::Nothing)
             }
-            (None, _) => Ok(Met::Nothing),
             (Some(_), None) => Ok(Met::Skip),
             // A key without an existing row was put there by this very statement.
             (Some(entry), Some(update)) => match locked.existing.get(&entry.key) {

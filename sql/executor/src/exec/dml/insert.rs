@@ -379,7 +379,7 @@ async fn insert_or(
             break;
         }
         done += 1;
-        let (update, old) = match upsert.met(&row, &entries, &locked, cx).await? {
+        let (update, old) = match upsert.met(&row, &entries, &mut locked, cx).await? {
             Met::Nothing => {
                 touched.insert(writer.primary_key(&row)?);
                 writer.insert(&row, entries, &mut locked.known, cx)?;

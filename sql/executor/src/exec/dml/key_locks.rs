@@ -11,6 +11,7 @@ use rustc_hash::FxHashMap;
 use super::writer::{TableWriter, UniqueKeys};
 use crate::error::Result;
 use crate::exec::context::{ExecContext, table_of};
+use crate::exec::fk::global_parents::ParentWriter;
 
 /// Primary keys and rows without their large values, by the key under which each was asked for.
 pub(super) type StoredRows = FxHashMap<Bytes, (Bytes, Bytes)>;
@@ -25,7 +26,18 @@ pub(super) struct KeyLocks<'a> {
 
 impl KeyLocks<'_> {
     /// Locks those of `keys` that `known` does not have yet, and adds their values to it. Answers the rows that have keys of the arbiters, by those keys.
-    pub async fn take(&self, mut keys: Vec<Bytes>, known: &mut UniqueKeys, cx: &mut ExecContext<'_>) -> Result<StoredRows> {
+    pub async fn take(&self, keys: Vec<Bytes>, known: &mut UniqueKeys, cx: &mut ExecContext<'_>) -> Result<StoredRows> {
+        self.take_or_release(keys, &[], known, cx).await
+    }
+
+    /// [`Self::take`] for a statement that has just locked `releasable`, and gives those locks up too before it waits for a row.
+    pub async fn take_or_release(
+        &self,
+        mut keys: Vec<Bytes>,
+        releasable: &[Bytes],
+        known: &mut UniqueKeys,
+        cx: &mut ExecContext<'_>,
+    ) -> Result<StoredRows> {
         keys.retain(|key| !known.contains_key(key));
         // In key order, so that two statements that want the same keys do not deadlock.
         keys.sort_unstable();
@@ -40,16 +52,45 @@ impl KeyLocks<'_> {
         if keys.is_empty() {
             return Ok(FxHashMap::default());
         }
-        Box::pin(self.take_several(keys, known, cx)).await
+        Ok(Box::pin(self.take_several(keys, Some(releasable), known, cx)).await?.unwrap_or_default())
     }
 
-    async fn take_several(&self, keys: Vec<Bytes>, known: &mut UniqueKeys, cx: &mut ExecContext<'_>) -> Result<StoredRows> {
+    /// [`Self::take`] if no key and no row is busy. Otherwise it takes nothing.
+    pub async fn try_take(&self, mut keys: Vec<Bytes>, known: &mut UniqueKeys, cx: &mut ExecContext<'_>) -> Result<Option<StoredRows>> {
+        keys.retain(|key| !known.contains_key(key));
+        keys.sort_unstable();
+        keys.dedup();
+        Box::pin(self.take_several(keys, None, known, cx)).await
+    }
+
+    /// Without `releasable` it does not wait for a lock, and answers `None` instead.
+    async fn take_several(
+        &self,
+        keys: Vec<Bytes>,
+        releasable: Option<&[Bytes]>,
+        known: &mut UniqueKeys,
+        cx: &mut ExecContext<'_>,
+    ) -> Result<Option<StoredRows>> {
         let block = cx.lock_wait(LockWait::Block(None));
-        let holds_entries = keys.iter().any(|key| !self.is_row(key) && !cx.txn.would_guess(key));
-        let row_wait = if holds_entries { LockWait::SkipLocked } else { block };
-        let mut new_locks: Vec<Bytes> = keys.iter().filter(|key| holds_entries && cx.txn.lock_strength(key).is_none()).cloned().collect();
+        let skips_rows = releasable.is_none() || keys.iter().any(|key| !self.is_row(key) && !cx.txn.would_guess(key));
+        let row_wait = if skips_rows { LockWait::SkipLocked } else { block };
+        let entry_wait = if releasable.is_none() { LockWait::SkipLocked } else { block };
+        let mut new_locks: Vec<Bytes> = keys.iter().filter(|key| skips_rows && cx.txn.lock_strength(key).is_none()).cloned().collect();
+        new_locks.extend_from_slice(releasable.unwrap_or_default());
+        let lock = Locking { strength: self.strength, wait: block };
+        let global_parent = ParentWriter::of(&self.writer.relation, Some(lock)).filter(|_| !self.arbiters.is_empty());
+        if let Some(parent) = global_parent {
+            // Before any entry is locked: the writer of a child may need it.
+            cx.txn.glance(true);
+            let seen = cx.get(keys.iter().map(|key| Get { lock: None, ..self.get(key, block) }).collect()).await;
+            cx.txn.glance(false);
+            let seen = seen?;
+            let by_key = keys.iter().zip(&seen).filter(|(key, got)| self.is_row(key) && self.is_arbiter(0) && **got != Got::Value(None));
+            let by_entry = self.owners(&keys, &seen)?.into_iter().map(|(_, row)| row);
+            parent.exclude_children(&by_key.map(|(key, _)| key.clone()).chain(by_entry).collect::<Vec<_>>(), cx).await?;
+        }
         loop {
-            let got = cx.get(keys.iter().map(|key| self.get(key, if self.is_row(key) { row_wait } else { block })).collect()).await?;
+            let got = cx.get(keys.iter().map(|key| self.get(key, if self.is_row(key) { row_wait } else { entry_wait })).collect()).await?;
             let owners = self.owners(&keys, &got)?;
             new_locks.extend(owners.iter().map(|(_, row)| row).filter(|row| cx.txn.lock_strength(row).is_none()).cloned());
             let owner_rows = cx.get(owners.iter().map(|(_, row)| self.get(row, row_wait)).collect()).await?;
@@ -58,12 +99,15 @@ impl KeyLocks<'_> {
                     keys.iter().zip(&got).filter(|(key, _)| self.is_row(key) && self.is_arbiter(0)).map(|(key, got)| (key, key, got));
                 let rows = present(found.chain(owners.iter().zip(&owner_rows).map(|((entry, row), got)| (entry, row, got))));
                 known.extend(keys.into_iter().zip(got).map(|(key, got)| (key, if let Got::Value(value) = got { value } else { None })));
-                return Ok(rows);
+                return Ok(Some(rows));
             }
             new_locks.sort_unstable();
             new_locks.dedup();
             let held: Vec<Bytes> = new_locks.iter().filter(|key| cx.txn.lock_strength(key).is_some()).cloned().collect();
             cx.txn.unlock(&held).await;
+            if releasable.is_none() {
+                return Ok(None);
+            }
             let mut rows: Vec<&Bytes> = keys.iter().filter(|key| self.is_row(key)).chain(owners.iter().map(|(_, row)| row)).collect();
             rows.sort_unstable();
             cx.get(rows.into_iter().map(|row| self.get(row, block)).collect()).await?;

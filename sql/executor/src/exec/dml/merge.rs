@@ -132,6 +132,11 @@ pub(super) async fn choose<'p>(
         }
         chosen.push(action);
     }
+    let for_update = Some(Locking { strength: LockStrength::Update, wait });
+    if let Some(parent) = fk::global_parents::ParentWriter::of(&merge.table, for_update) {
+        let deleted: Vec<_> = gets.iter().filter(|get| get.lock == for_update).map(|get| get.key.clone()).collect();
+        Box::pin(parent.exclude_children(&deleted, cx)).await?;
+    }
     let mut got = cx.get(gets).await?;
     let keys: Vec<_> = rows.iter().map(|(_, key)| key).collect();
     cx.load_answers(keys, &mut got, &writer.reader, true).await?;
@@ -319,7 +324,7 @@ impl Operator for MergeOperator {
             Box::pin(place(merge, &writer, changes.iter_mut().map(|(change, ..)| change).collect(), cx)).await?;
         }
         changes.iter().try_for_each(|(change, ..)| change.prepare(&writer, &mut keys, &mut locks))?;
-        locks.take(cx).await?;
+        locks.take(&writer, cx).await?;
         let mut known = UniqueKeys::default();
         writer.learn(keys, &mut known, cx).await?;
         let mut returned = RowBatch::new(writer.reader.width + 3 + batch.width);

@@ -6,7 +6,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use meridian_storage::Key;
+use meridian_storage::{Key, Version};
+use meridian_txn::api::LockStrength;
 
 use super::checks::{check_constraints, has_view_checks};
 use super::delete::index_expressions;
@@ -47,6 +48,8 @@ pub(super) struct PageWriter {
     update: Option<UpdatedIndexes>,
     entries: SortedWrites,
     pub page_rows_max: u64,
+    /// How the statement locks its rows.
+    pub strength: LockStrength,
 }
 
 /// By layout, the secondary indexes whose entries an UPDATE may change.
@@ -83,7 +86,9 @@ impl PageWriter {
         if !is_alone || runs_statements || !has_whole_rows || is_streamed || scan.table.by_row().is_some() || writer.has_building_index() {
             return Ok(None);
         }
+        let strength = scan.lock.map_or(LockStrength::Update, |lock| lock.strength);
         let (checks, update) = match &plan.node {
+            Node::Update(_) if strength == LockStrength::Update && !cx.kv.version().allows(Version::EXACT_BULK_LOCKS) => return Ok(None),
             Node::Update(update) => {
                 let Some(indexes) = UpdatedIndexes::of(update, &writer)? else { return Ok(None) };
                 (Arc::new(update.checks.clone()), Some(indexes))
@@ -92,7 +97,7 @@ impl PageWriter {
             _ => (index_expressions(&scan.table, cx)?, None),
         };
         let entries = SortedWrites::new(&writer.layouts, cx);
-        Ok((!computes_with_calls(&checks)).then_some(PageWriter { writer, checks, update, entries, page_rows_max: u64::MAX }))
+        Ok((!computes_with_calls(&checks)).then_some(PageWriter { writer, checks, update, entries, page_rows_max: u64::MAX, strength }))
     }
 
     /// Call before each page.

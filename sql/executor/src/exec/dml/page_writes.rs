@@ -128,7 +128,7 @@ impl Pages {
                 sent => sent.map(|(_, change)| change),
             };
             if let Some((mut change, rest)) = next {
-                cx.txn.write_page(std::mem::take(&mut change.writes)).map_err(kv_error)?;
+                cx.txn.write_page(std::mem::take(&mut change.writes), self.writer.strength).map_err(kv_error)?;
                 in_flight = std::mem::replace(&mut unread, rest).map(|span| (span, change));
             }
             if let Some(change) = written {

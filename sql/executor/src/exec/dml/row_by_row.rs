@@ -281,7 +281,7 @@ impl Running {
         let upsert = Upsert { writer: &table, insert, conflict };
         let mut locked = upsert.lock(std::slice::from_mut(row), cx).await?;
         let entries = locked.entries.pop().unwrap_or_default();
-        let (update, old) = match upsert.met(row, &entries, &locked, cx).await? {
+        let (update, old) = match upsert.met(row, &entries, &mut locked, cx).await? {
             Met::Nothing => {
                 table.prepare(cx).await?;
                 table.insert(row, entries, &mut locked.known, cx)?;

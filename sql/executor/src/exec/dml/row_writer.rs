@@ -320,7 +320,7 @@ impl RowWriter {
 async fn lock_for_key_change(writer: &TableWriter, before: &[Entry], after: &[Entry], cx: &mut ExecContext<'_>) -> Result<()> {
     let mut locks = UpdateLocks::default();
     locks.add(writer, before, after)?;
-    locks.take(cx).await
+    locks.take(writer, cx).await
 }
 
 /// Fails if the BEFORE INSERT triggers of a partition, `last` the last of them, have moved the row out of it.

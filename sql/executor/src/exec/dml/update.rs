@@ -100,7 +100,7 @@ impl Writing {
             locks.add(&self.writer, &before, &after)?;
         }
         if !locks.is_empty() {
-            Box::pin(locks.take(cx)).await?;
+            Box::pin(locks.take(&self.writer, cx)).await?;
         }
         let moved = self.writer.keys_to_learn(&before, &after);
         if !moved.is_empty() {
@@ -226,7 +226,7 @@ impl Operator for UpdateOperator {
             }
             changes.push((before, new, after));
         }
-        locks.take(cx).await?;
+        locks.take(writer, cx).await?;
         let mut known = UniqueKeys::default();
         writer.learn(moved, &mut known, cx).await?;
         let mut returned = RowBatch::new(batch.width);

@@ -1,14 +1,16 @@
 //! The locks that depend on what an update has changed.
 //!
 //! A statement locks a row of a table that foreign keys refer to `FOR NO KEY UPDATE`, because it may set a key to the value that it has, and
-//! children must not wait for that. As in PostgreSQL, only a row that gives up a key is then locked `FOR UPDATE`.
+//! children must not wait for that. As in PostgreSQL, only a row that gives up a key is then locked `FOR UPDATE`. While the statement
+//! waits for that, it gives the weaker lock back: the transaction that it waits for may want to update the row.
 
 use meridian_storage::Key;
-use meridian_txn::api::{Columns, Get, LockStrength, LockWait, Locking};
+use meridian_txn::api::{Columns, Get, Got, LockStrength, LockWait, Locking, RetryCause};
 
 use super::writer::{Entry, TableWriter};
 use crate::error::Result;
 use crate::exec::context::{ExecContext, table_of};
+use crate::exec::fk::global_parents::{self, ParentWriter};
 use crate::exec::scan::layout::index_of;
 
 /// The locks that some changes of rows need.
@@ -40,16 +42,51 @@ impl UpdateLocks {
     }
 
     /// Takes those that the transaction does not have yet.
-    pub async fn take(self, cx: &mut ExecContext<'_>) -> Result<()> {
-        for (mut keys, strength) in [(self.rows, LockStrength::Update), (self.entries, LockStrength::NoKeyUpdate)] {
+    pub async fn take(mut self, writer: &TableWriter, cx: &mut ExecContext<'_>) -> Result<()> {
+        for (keys, strength) in [(&mut self.rows, LockStrength::Update), (&mut self.entries, LockStrength::NoKeyUpdate)] {
             keys.retain(|key| cx.txn.lock_strength(key) < Some(strength));
             keys.sort_unstable();
-            let lock = Some(Locking { strength, wait: cx.lock_wait(LockWait::Block(None)) });
-            if !keys.is_empty() {
-                cx.get(keys.into_iter().map(|key| Get { key, columns: Columns::All, lock }).collect()).await?;
-            }
+        }
+        if !self.rows.is_empty() {
+            Box::pin(upgrade(writer, &self.rows, cx)).await?;
+        }
+        if !self.entries.is_empty() {
+            let lock = Locking { strength: LockStrength::NoKeyUpdate, wait: cx.lock_wait(LockWait::Block(None)) };
+            cx.get(gets(&self.entries, lock)).await?;
         }
         Ok(())
+    }
+}
+
+fn gets(keys: &[Key], lock: Locking) -> Vec<Get> {
+    keys.iter().map(|key| Get { key: key.clone(), columns: Columns::All, lock: Some(lock) }).collect()
+}
+
+async fn lock_rows(writer: &TableWriter, rows: &[Key], lock: Locking, cx: &mut ExecContext<'_>) -> Result<Vec<Got>> {
+    global_parents::get(ParentWriter::of(&writer.relation, Some(lock)), gets(rows, lock), cx).await
+}
+
+/// Locks `rows` `FOR UPDATE`. The statement starts again if one has changed while it waited.
+async fn upgrade(writer: &TableWriter, rows: &[Key], cx: &mut ExecContext<'_>) -> Result<()> {
+    let blocking = Locking { strength: LockStrength::Update, wait: cx.lock_wait(LockWait::Block(None)) };
+    if rows.iter().any(|row| cx.txn.would_guess(row)) {
+        return cx.get(gets(rows, blocking)).await.map(drop);
+    }
+    let tried = lock_rows(writer, rows, Locking { wait: LockWait::SkipLocked, ..blocking }, cx).await?;
+    let Some(first_busy) = tried.iter().position(|got| *got == Got::Skipped) else { return Ok(()) };
+    let rows = &rows[first_busy..];
+    let before = cx.get(gets(rows, Locking { strength: LockStrength::NoKeyUpdate, ..blocking })).await?;
+    let mut earlier = Vec::with_capacity(rows.len());
+    for row in rows {
+        if cx.own_write(row).await?.is_none() {
+            earlier.push((row.clone(), cx.txn.lock_strength_before_statement(row)));
+        }
+    }
+    cx.txn.weaken_locks(&earlier).await;
+    let after = lock_rows(writer, rows, blocking, cx).await?;
+    match rows.iter().zip(before.iter().zip(&after)).find(|(_, (before, after))| before != after) {
+        Some((row, _)) => Err(RetryCause::ChangedBeforeLock.at(row.clone()).into()),
+        None => Ok(()),
     }
 }
 

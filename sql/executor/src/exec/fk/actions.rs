@@ -72,10 +72,11 @@ async fn run_all(changes: Vec<ParentChange>, cx: &mut ExecContext<'_>) -> Result
 async fn exclude_global_children(changes: &[ParentChange], cx: &mut ExecContext<'_>) -> Result<()> {
     for changes in changes.chunk_by(|a, b| a.parent.id == b.parent.id).collect::<Vec<_>>() {
         let (parent, table) = (&changes[0].parent, table_of(&changes[0].parent)?);
-        if global_parents::is_global_parent(parent) {
+        let lock = Locking { strength: LockStrength::Update, wait: cx.lock_wait(LockWait::Block(None)) };
+        if let Some(writer) = global_parents::ParentWriter::of(parent, Some(lock)) {
             let primary = IndexLayout::new(table, &table.primary)?;
-            let rows = changes.iter().map(|change| primary.key(&change.old)).collect::<Result<_>>()?;
-            Box::pin(global_parents::exclude_children(parent.id, rows, cx.lock_wait(LockWait::Block(None)), cx)).await?;
+            let rows = changes.iter().map(|change| primary.key(&change.old)).collect::<Result<Vec<_>>>()?;
+            Box::pin(writer.exclude_children(&rows, cx)).await?;
             cx.txn.begin_statement();
         }
     }

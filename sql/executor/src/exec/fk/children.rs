@@ -37,6 +37,7 @@ pub async fn referred(key: &ForeignKey, keys: &[Vec<Datum>], cx: &mut ExecContex
 
 /// Makes the commit check that no child has come where none was seen. Mostly that is not needed: a transaction that adds a child locks its parent, and so waits
 /// for one that deletes the parent. But a serializable child takes no lock on a `GLOBAL` parent where `global_parents::can_lock` says no.
+/// And where timestamps are closed ahead, as with `global_reads`, the parent's lock can be free before the child's commit is visible.
 fn insist(key: &ForeignKey, cx: &mut ExecContext<'_>) -> Result<()> {
     needs_validation(key, cx).map(|needs| cx.txn.insist(needs))
 }
@@ -47,7 +48,7 @@ pub(super) fn needs_validation(key: &ForeignKey, cx: &ExecContext<'_>) -> Result
     let stays = cx.pace.isolation == Isolation::RepeatableRead;
     // Before this version a commit does not notice a lost lock.
     let locks_unchecked = !cx.kv.version().allows(LOCK_CHECKS);
-    Ok(stays || locks_unchecked || parent.locality == Some(TableLocality::Global))
+    Ok(stays || locks_unchecked || cx.txn.has_lock_closed_ahead() || parent.locality == Some(TableLocality::Global))
 }
 
 async fn keys_referred_to(key: &ForeignKey, keys: &[Vec<Datum>], cx: &mut ExecContext<'_>) -> Result<Vec<usize>> {

@@ -32,6 +32,7 @@ mod partition;
 pub(in crate::exec) mod region_key;
 mod region_moves;
 pub mod regional;
+pub(in crate::exec) mod regional_conflicts;
 mod spilled_checks;
 pub(crate) mod temporal;
 mod unchecked_keys;

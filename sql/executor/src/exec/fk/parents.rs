@@ -296,11 +296,24 @@ impl ParentKey {
             wanted.push((self.layout.key_of_values(&self.parts(key(n), cx)?)?, n));
         }
         if let Some(table) = self.global.filter(|_| global_parents::can_lock(count, cx)) {
-            let keys: Vec<Bytes> = wanted.into_iter().map(|(key, _)| key).collect();
-            let found = Box::pin(global_parents::found(table, &keys, &self.locks, cx)).await?;
-            return Ok((0..count).filter(|n| !found[*n]).collect());
+            let keys: Vec<Bytes> = wanted.iter().map(|(key, _)| key.clone()).collect();
+            if let Some(found) = Box::pin(global_parents::found(table, &keys, &self.locks, cx)).await? {
+                return Ok((0..count).filter(|n| !found[*n]).collect());
+            }
+            let lock = Locking { strength: LockStrength::KeyShare, wait: cx.lock_wait(LockWait::Block(None)) };
+            let locks = ParentLocks::new(table_of(&*cx.relation(table)?)?, &self.layout, Some(lock))?;
+            return absent(wanted, &locks, cx).await;
         }
-        absent(wanted, &self.locks, cx).await
+        let is_validated = self.global.is_some() && self.locks.is_locking();
+        if !is_validated {
+            return absent(wanted, &self.locks, cx).await;
+        }
+        // The remover of a `GLOBAL` parent validates its search for children, so the commit need not check these locks.
+        let statement = cx.txn.statement_state();
+        cx.txn.insist(true);
+        let missing = absent(wanted, &self.locks, cx).await;
+        cx.txn.resume_statement(statement);
+        missing
     }
 
     /// Positions of the keys that none of the partitions has. The columns of the key need not decide the number, so each is asked in turn.

@@ -6,8 +6,7 @@
 //! * **Is a new key new?** Writers note their keys, and at the end of the statement the keys are looked up in the other regions, all at once. At
 //!   SERIALIZABLE a plain read is proof enough, because it must still hold where the transaction commits. The weaker levels hold only reads under a lock
 //!   to that. So there the keys are locked, and of two transactions with the same key the second waits, as in PostgreSQL.
-//! * **Where is the row that is in the way?** ON CONFLICT must know that before it writes. If the key of a proposed row is found in another region, the
-//!   row is proposed there.
+//! * **Where is the row that is in the way?** ON CONFLICT must know that before it writes ([`super::regional_conflicts`]).
 //! * **Where is a parent row?** At home, or else in one of the other regions.
 //!
 //! A value that was just made by `gen_random_uuid()` or `unique_rowid()` counts as new without a look. A key that includes the table's region
@@ -31,6 +30,7 @@ use crate::exec::context::{ExecContext, table_of};
 use crate::exec::dml::describe::unique_violation;
 use crate::exec::eval::eval_bool;
 use crate::exec::scan::layout::IndexLayout;
+use crate::exec::scan::other_regions::Lookup;
 use crate::exec::value;
 use crate::plan::expr::Expr;
 use crate::plan::node::{Node, Plan, RowChecks};
@@ -46,11 +46,11 @@ pub struct Known {
     /// Tables and columns with values that are made for their rows.
     fresh: Vec<(Oid, u32)>,
     /// Keys that are in no other region.
-    absent: FxHashSet<Bytes>,
+    pub(super) absent: FxHashSet<Bytes>,
 }
 
 /// The unique indexes whose keys may stand in several regions.
-fn spread<'t>(table: &'t TableDescriptor, by_row: &'t ByRow) -> impl Iterator<Item = &'t IndexDescriptor> {
+pub(super) fn spread<'t>(table: &'t TableDescriptor, by_row: &'t ByRow) -> impl Iterator<Item = &'t IndexDescriptor> {
     let generated = move |index: &IndexDescriptor| {
         // The hidden key of a co-located table has that column in front.
         index.declared().iter().any(|key| table.column(key.column).is_some_and(|c| c.hidden && !c.unlisted && !c.index_expression))
@@ -105,7 +105,7 @@ pub(super) fn note(
 }
 
 /// Whether a row has an entry in an index.
-fn has(index: &IndexDescriptor, checks: &RowChecks, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<bool> {
+pub(super) fn has(index: &IndexDescriptor, checks: &RowChecks, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<bool> {
     match checks.predicates.iter().find(|(id, _)| *id == index.id) {
         Some((_, predicate)) if crate::exec::walk::suspends(predicate) => Err(crate::error::SqlError::unsupported(
             "a function that cannot be inlined in the predicate of a unique index of a REGIONAL BY ROW table",
@@ -134,31 +134,31 @@ pub(super) fn update_claim(
 }
 
 /// A key that must not be in some region.
-struct Probe {
+pub(super) struct Probe {
     /// The position of the row or check that asks.
-    of: usize,
-    region: i32,
-    entry: Bytes,
+    pub of: usize,
+    pub region: i32,
+    pub entry: Bytes,
     /// Exists if the entry does, and is read in its place (RS1).
-    claim: Option<Bytes>,
+    pub claim: Option<Bytes>,
 }
 
 /// One unique index in all regions.
-struct Spread {
-    layout: IndexLayout,
+pub(super) struct Spread {
+    pub layout: IndexLayout,
     regions: Vec<i32>,
     owners: Option<KeyOwners>,
 }
 
 impl Spread {
-    fn new(relation: &RelationDescriptor, index: &IndexDescriptor) -> Result<Self> {
+    pub fn new(relation: &RelationDescriptor, index: &IndexDescriptor) -> Result<Self> {
         let layout = IndexLayout::new(table_of(relation)?, index)?;
         let owners = KeyOwners::of(relation).filter(|_| layout.primary);
         Ok(Spread { layout, regions: relation.by_row().map(ByRow::numbers).unwrap_or_default(), owners })
     }
 
     /// The same key in each region. `values` begin with the number of a region.
-    fn probes(&self, of: usize, values: &[Datum]) -> Result<Vec<Probe>> {
+    pub fn probes(&self, of: usize, values: &[Datum]) -> Result<Vec<Probe>> {
         let mut values = values.to_vec();
         let in_region = |region: &i32| {
             values[0] = Datum::Int4(*region);
@@ -169,55 +169,78 @@ impl Spread {
     }
 
     /// The same without the key's own region.
-    fn elsewhere(&self, of: usize, values: &[Datum]) -> Result<Vec<Probe>> {
+    pub fn elsewhere(&self, of: usize, values: &[Datum]) -> Result<Vec<Probe>> {
         Ok(self.probes(of, values)?.into_iter().filter(|probe| Datum::Int4(probe.region) != values[0]).collect())
     }
 }
 
 /// The lock for so many keys that must not be there. `None`: the commit validates plain reads. Below SERIALIZABLE only a small statement that
 /// is a whole transaction does so, because it can run again unnoticed.
-fn proof(keys: usize, cx: &ExecContext<'_>) -> Option<Locking> {
+pub(super) fn proof(keys: usize, cx: &ExecContext<'_>) -> Option<Locking> {
     let is_optimistic =
         cx.autocommit && !cx.txn.has_restarted() && keys <= OPTIMISTIC_KEYS_MAX && cx.state.affected <= OPTIMISTIC_KEYS_MAX as u64;
-    (!cx.txn.is_strict() && !is_optimistic).then(|| Locking { strength: LockStrength::Update, wait: cx.lock_wait(LockWait::Block(None)) })
+    (!cx.txn.is_strict() && !is_optimistic).then(|| key_lock(cx))
 }
 
-/// Those of `keys` that are there. The others stay absent until the commit.
-async fn existing(mut keys: Vec<Bytes>, cx: &mut ExecContext<'_>) -> Result<FxHashSet<Bytes>> {
-    // In key order, so that two transactions with the same keys do not deadlock.
+/// The lock that an insert takes on its key. It does not wait for the writers of children.
+pub(super) fn key_lock(cx: &ExecContext<'_>) -> Locking {
+    Locking { strength: LockStrength::NoKeyUpdate, wait: cx.lock_wait(LockWait::Block(None)) }
+}
+
+/// Those of `keys` that are there, of which there are at most `rows`. The others stay absent until the commit, unless so many are found.
+async fn existing(mut keys: Vec<Bytes>, rows: usize, lock: Option<Locking>, cx: &mut ExecContext<'_>) -> Result<FxHashSet<Bytes>> {
     keys.sort_unstable();
-    let (lock, statement) = (proof(keys.len(), cx), cx.txn.statement_state());
+    let statement = cx.txn.statement_state();
     cx.txn.see_own_writes();
     cx.txn.insist(true);
-    let there = found(&keys, lock, cx).await;
-    cx.txn.resume_statement(statement);
-    Ok(keys.into_iter().zip(there?).filter_map(|(key, is_there)| is_there.then_some(key)).collect())
-}
-
-/// Which of `keys` are there.
-async fn found(keys: &[Bytes], lock: Option<Locking>, cx: &mut ExecContext<'_>) -> Result<Vec<bool>> {
-    let got = match lock {
-        Some(lock) => cx.lock_absent(keys, lock).await?,
-        None => cx.get(keys.iter().map(|key| Get { key: key.clone(), columns: Columns::Existence, lock }).collect()).await?,
+    let answers = match lock {
+        Some(lock) => Box::pin(lock_in_all_regions(keys, rows, lock, cx)).await,
+        None => read(&keys, cx).await.map(|got| (keys, got)),
     };
-    Ok(got.iter().map(|got| matches!(got, Got::Value(Some(_)))).collect())
+    cx.txn.resume_statement(statement);
+    let (keys, got) = answers?;
+    Ok(keys.into_iter().zip(got).filter_map(|(key, got)| matches!(got, Got::Value(Some(_))).then_some(key)).collect())
 }
 
-/// The entries of `probes` that are there. A claim proves nothing: its row may be about to be deleted, or it may be left from earlier owners.
-async fn taken(probes: &[Probe], cx: &mut ExecContext<'_>) -> Result<FxHashSet<Bytes>> {
-    let mut there = existing(probes.iter().map(|probe| probe.claim.as_ref().unwrap_or(&probe.entry).clone()).collect(), cx).await?;
-    let claimed: Vec<&Probe> = probes.iter().filter(|probe| probe.claim.as_ref().is_some_and(|claim| there.contains(claim))).collect();
-    if claimed.is_empty() {
+/// Reads whether `keys` exist, without locks.
+pub(super) async fn read(keys: &[Bytes], cx: &mut ExecContext<'_>) -> Result<Vec<Got>> {
+    cx.get(keys.iter().map(|key| Get { key: key.clone(), columns: Columns::Existence, lock: None }).collect()).await
+}
+
+/// Locks `keys` in one round if none is busy. Otherwise it waits without holding those that the other transaction may need: the key to which that
+/// moves the row, or the claim that it writes when it commits.
+async fn lock_in_all_regions(keys: Vec<Bytes>, rows: usize, lock: Locking, cx: &mut ExecContext<'_>) -> Result<(Vec<Bytes>, Vec<Got>)> {
+    let mut new: Vec<Bytes> = keys.iter().filter(|key| is_untouched(key, cx)).cloned().collect();
+    let got = cx.lock_absent(&keys, Locking { wait: LockWait::SkipLocked, ..lock }).await?;
+    if !got.contains(&Got::Skipped) {
+        return Ok((keys, got));
+    }
+    new.retain(|key| cx.txn.lock_strength(key).is_some());
+    cx.txn.unlock(&new).await;
+    Lookup { columns: &Columns::Existence, lock, rows }.lock(keys, &mut Vec::new(), cx).await
+}
+
+/// Whether the transaction has neither locked nor written `key`.
+pub(in crate::exec) fn is_untouched(key: &Bytes, cx: &ExecContext<'_>) -> bool {
+    cx.txn.lock_strength(key).is_none() && cx.txn.own_write(key).is_none()
+}
+
+/// The entries of `probes` that are there. They stand for `rows` keys. A claim proves nothing: its row may be about to be deleted, or it may be
+/// left from earlier owners.
+pub(super) async fn taken(probes: &[Probe], rows: usize, lock: Option<Locking>, cx: &mut ExecContext<'_>) -> Result<FxHashSet<Bytes>> {
+    let asked = probes.iter().map(|probe| probe.claim.as_ref().unwrap_or(&probe.entry).clone()).collect();
+    let mut there = existing(asked, rows, lock, cx).await?;
+    let is_claimed = |probe: &&Probe| probe.claim.as_ref().is_some_and(|claim| there.contains(claim));
+    let doubted: FxHashSet<usize> = probes.iter().filter(is_claimed).map(|probe| probe.of).collect();
+    if doubted.is_empty() {
         return Ok(there);
     }
-    let doubted: FxHashSet<usize> = claimed.iter().map(|probe| probe.of).collect();
-    let doubted = probes.iter().filter(|probe| doubted.contains(&probe.of));
-    let (claims, entries): (Vec<Bytes>, Vec<Bytes>) = doubted.filter_map(|probe| Some((probe.claim.clone()?, probe.entry.clone()))).unzip();
+    let doubted: Vec<&Probe> = probes.iter().filter(|probe| doubted.contains(&probe.of)).collect();
     // The writer of the row needs its claims to commit, and the locks on the entries take their place.
-    let locked: Vec<Bytes> =
-        claims.into_iter().filter(|claim| cx.txn.lock_strength(claim).is_some() && cx.txn.own_write(claim).is_none()).collect();
-    cx.txn.unlock(&locked).await;
-    there.extend(existing(entries, cx).await?);
+    let is_only_locked = |claim: &Bytes| cx.txn.lock_strength(claim).is_some() && cx.txn.own_write(claim).is_none();
+    let claims: Vec<Bytes> = doubted.iter().filter_map(|probe| probe.claim.clone()).filter(is_only_locked).collect();
+    cx.txn.unlock(&claims).await;
+    there.extend(existing(doubted.iter().map(|probe| probe.entry.clone()).collect(), rows, lock, cx).await?);
     Ok(there)
 }
 
@@ -238,7 +261,7 @@ pub(super) async fn check(checks: &[(UniqueKey, Vec<Datum>)], cx: &mut ExecConte
         }
         // These keys were absent before the statement wrote. Another row of the statement may have them now.
         probes.retain(|Probe { entry, .. }| !known.contains(entry) || cx.txn.own_write(entry).is_some() || cx.txn.may_have_spilled(entry));
-        let there = taken(&probes, cx).await?;
+        let there = taken(&probes, checks.len(), proof(probes.len(), cx), cx).await?;
         for (key, values) in probes.iter().filter(|probe| there.contains(&probe.entry)).map(|probe| &checks[probe.of]).collect::<Vec<_>>() {
             // The statement may have moved the row itself there since it wrote the key.
             let spread = Spread::new(&key.relation, key.index()?.1)?;
@@ -272,50 +295,6 @@ pub(super) async fn check_early(few: usize, cx: &mut ExecContext<'_>) -> Result<
     }
     cx.state.checks.turns = Default::default();
     check(&keys, cx).await
-}
-
-/// Proposes rows of `INSERT … ON CONFLICT` where a row with their key is, if there is one in another region. `arbiters`: the indexes that count; none: all.
-pub async fn propose_where_found(
-    relation: &RelationDescriptor,
-    arbiters: &[u32],
-    checks: &RowChecks,
-    rows: &mut [Vec<Datum>],
-    cx: &mut ExecContext<'_>,
-) -> Result<()> {
-    let (Some(by_row), table) = (relation.by_row(), table_of(relation)?) else { return Ok(()) };
-    let Some(place) = table.columns.iter().position(|column| column.id == by_row.column) else { return Ok(()) };
-    let is_arbiter = |index: &IndexDescriptor| arbiters.is_empty() || arbiters.contains(&index.id);
-    let (mut keys, mut others) = (Vec::new(), Vec::new());
-    for index in spread(table, by_row).collect::<Vec<_>>() {
-        let (spread, columns) = (Spread::new(relation, index)?, index.keys.iter().map(|key| key.column).collect::<Vec<u32>>());
-        for (at, row) in rows.iter().enumerate() {
-            let values = values_of(table, &columns, row);
-            if values.iter().any(Datum::is_null) || !has(index, checks, row, cx)? || region_key::confines(relation, index, (None, row), cx)?
-            {
-                continue;
-            }
-            match is_arbiter(index) {
-                true => keys.push((spread.layout.key_of_values(&values)?, spread.elsewhere(at, &values)?)),
-                false => others.extend(spread.elsewhere(at, &values)?),
-            }
-        }
-    }
-    let here = found(&keys.iter().map(|(key, _)| key.clone()).collect::<Vec<_>>(), None, cx).await?;
-    let mut probes: Vec<Probe> = keys.into_iter().zip(here).filter(|(_, is_here)| !is_here).flat_map(|((_, probes), _)| probes).collect();
-    // A row that is inserted needs its other keys checked too, so they share the trip. Locks on them would be in the way if it is not.
-    let (of_arbiters, asking) = (probes.len(), probes.iter().map(|probe| probe.of).collect::<FxHashSet<usize>>());
-    if proof(probes.len() + others.len(), cx).is_none() {
-        probes.extend(others.into_iter().filter(|probe| asking.contains(&probe.of)));
-    }
-    let (there, regions) = (taken(&probes, cx).await?, by_row.values(table));
-    for (n, Probe { of, region, entry, .. }) in probes.into_iter().enumerate() {
-        if !there.contains(&entry) {
-            cx.state.checks.known.absent.insert(entry);
-        } else if let Some((_, name)) = regions.iter().find(|(number, _)| *number == region && n < of_arbiters) {
-            (rows[of][0], rows[of][place]) = (Datum::Int4(region), name.clone());
-        }
-    }
-    Ok(())
 }
 
 /// Whether the gateway is in a region, so that a round of requests may be a long trip.

@@ -9,7 +9,7 @@ use crate::exec::batch::RowBatch;
 use crate::exec::context::ExecContext;
 use crate::exec::dml::written_rows::{may_be_written_later, written_later};
 use crate::exec::eval::eval;
-use crate::exec::fk::global_parents;
+use crate::exec::fk::global_parents::ParentWriter;
 use crate::exec::monitor::count_scan;
 use crate::exec::scan::layout::EntryReader;
 use crate::exec::scan::{Access, ScanOperator, name_relation};
@@ -91,17 +91,17 @@ impl PointRead {
         let Some(key) = self.key(scan, cx)? else { return Ok(None) };
         let lock = scan.lock.map(|lock| Locking { strength: lock.strength, wait: cx.lock_wait(lock.wait) });
         let get = Get { key, columns: self.columns.clone(), lock };
+        if let Some(writer) = ParentWriter::of(&scan.table, lock)
+            && !Box::pin(writer.exclude_children(std::slice::from_ref(&get.key), cx)).await?.is_empty()
+        {
+            return Ok(None);
+        }
         let prefetches = crate::exec::scan::row_prefetch::begin(&self.access, [&get.key], cx);
         let got = cx.get_one(&get).await;
         if prefetches {
             cx.txn.prefetch_rows(None);
         }
         let Got::Value(Some(mut value)) = got? else { return Ok(None) };
-        if let Some((table, wait)) = global_parents::excluded_by(&scan.table, lock)
-            && !Box::pin(global_parents::exclude_children(table, vec![get.key.clone()], wait, cx)).await?.is_empty()
-        {
-            return Ok(None);
-        }
         if lock.is_some() && may_be_written_later(cx) && !Box::pin(written_later(vec![get.key.clone()], cx)).await?.is_empty() {
             return Ok(None);
         }

@@ -33,7 +33,7 @@ use crate::exec::context::{ExecContext, node_id, table_of};
 use crate::exec::dml::describe::describe_key;
 use crate::exec::dml::reentry::already_modified;
 use crate::exec::dml::written_rows::{may_be_written_later, written_later};
-use crate::exec::fk::global_parents;
+use crate::exec::fk::global_parents::ParentWriter;
 use crate::exec::scan::ScanOperator;
 use crate::exec::scan::layout::{EntryReader, IndexLayout};
 use crate::exec::{Operator, value, walk};
@@ -276,14 +276,18 @@ async fn lock_targets(
             places.push((at, table, key));
         }
     }
+    for table in rows {
+        let Some(writer) = ParentWriter::of(&table.target.table, Some(table.lock)) else { continue };
+        let keys: Vec<Key> = places.iter().filter(|(_, of, _)| std::ptr::eq(*of, table)).map(|(_, _, key)| key.clone()).collect();
+        let skipped = Box::pin(writer.exclude_children(&keys, cx)).await.map_err(|e| name_relation(e, cx))?;
+        places.extract_if(.., |(_, _, key)| skipped.contains(key)).for_each(|(at, ..)| keep[at] = false);
+        gets.retain(|get| !skipped.contains(&get.key));
+    }
     let mut got = cx.get(gets).await.map_err(|e| name_relation(e, cx))?;
     let mut rest = &mut got[..];
     for of_table in places.chunk_by(|a, b| std::ptr::eq(a.1, b.1)).collect::<Vec<_>>() {
         let answers = rest.split_off_mut(..of_table.len()).unwrap_or_default();
         let keys: Vec<&Key> = of_table.iter().map(|(_, _, key)| key).collect();
-        if let Some(parent) = global_parents::excluded_by(&of_table[0].1.target.table, Some(of_table[0].1.lock)) {
-            Box::pin(global_parents::exclude_children_of_answers(parent, &keys, answers, cx)).await?;
-        }
         cx.load_answers(keys, answers, &of_table[0].1.reader, true).await?;
     }
     if may_be_written_later(cx) || (cx.state.reentry.is_possible && cx.state.routine_calls > 0) {

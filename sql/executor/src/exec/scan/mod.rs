@@ -22,7 +22,7 @@ pub(super) mod far_locks;
 pub mod layout;
 pub(super) mod locked;
 mod nearest;
-mod other_regions;
+pub(super) mod other_regions;
 mod pieces;
 pub(super) mod program_scan;
 pub mod ranges;
@@ -55,7 +55,8 @@ use super::columns::{Batch, Rest};
 use super::context::{ExecContext, table_of};
 use super::dml::reentry::WaitingRows;
 use super::dml::written_rows::{may_be_written_later, written_later};
-use super::fk::{global_parents, region_key};
+use super::fk::global_parents::{self, ParentWriter};
+use super::fk::region_key;
 use super::program::{self, ScanProgram};
 use super::relational::limit::count_of;
 use super::{Columnar, setting_order, subquery, walk};
@@ -137,7 +138,7 @@ struct Started {
     /// One of the stretches that were requested together had more than a page.
     has_long_stretch: bool,
     /// Set if the locked rows are parents that children lock at their gateways.
-    global_parent: Option<(u32, LockWait)>,
+    global_parent: Option<ParentWriter>,
     /// What programs on this node have handed over, in order.
     handed: VecDeque<Batch>,
     /// In place of the stretches: rows come in order, although several tasks read.
@@ -354,7 +355,7 @@ impl ScanOperator {
             absent_keys: Vec::new(),
             together,
             has_long_stretch: false,
-            global_parent: global_parents::excluded_by(&scan.table, lock),
+            global_parent: ParentWriter::of(&scan.table, lock),
             handed: VecDeque::new(),
             part,
             step: 1,
@@ -502,7 +503,8 @@ impl Started {
             waiting => {
                 let goes_on = waiting.is_some() && !self.elsewhere.is_empty();
                 let is_new: Vec<bool> = keys.iter().filter(|_| goes_on).map(|key| cx.txn.lock_strength(key).is_none()).collect();
-                let got = cx.get(keys.iter().map(|key| Get { key: key.clone(), columns: columns.clone(), lock }).collect()).await?;
+                let gets = keys.iter().map(|key| Get { key: key.clone(), columns: columns.clone(), lock }).collect();
+                let got = global_parents::get(self.global_parent.filter(|_| lock.is_some()), gets, cx).await?;
                 let absent = keys.iter().zip(&got).zip(is_new).filter(|((_, got), is_new)| *is_new && **got == Got::Value(None));
                 self.absent_keys.extend(absent.map(|((key, _), _)| key.clone()));
                 (keys, got)
@@ -546,7 +548,11 @@ impl Started {
             && (self.searched || self.may_skip_regions || cx.state.several_reads || matches!(stretch, Stretch::Span(_)));
         let scan = self.scan_of(stretch);
         let trips = self.fills_far_pages.then(|| cx.txn.stats().trips.regions);
-        let page = if of_snapshot { cx.scan_snapshot_rows(scan).await? } else { cx.scan(scan).await? };
+        let page = match self.global_parent.filter(|_| scan.lock.is_some()) {
+            Some(writer) => Box::pin(writer.scan(scan, of_snapshot, cx)).await?,
+            None if of_snapshot => cx.scan_snapshot_rows(scan).await?,
+            None => cx.scan(scan).await?,
+        };
         if let Some(resume) = page.resume {
             if trips.is_some_and(|before| cx.txn.stats().trips.regions > before) {
                 (self.page_rows, self.page_bytes) = (0, (2 * self.page_bytes).clamp(FAR_PAGE_BYTES_MIN, FAR_PAGE_BYTES_MAX));
@@ -631,11 +637,6 @@ impl Started {
             let later = Box::pin(written_later(entries.iter().map(|(key, _)| key.clone()).collect(), cx)).await?;
             entries.retain(|(key, _)| !later.contains(key));
         }
-        if let Some((table, wait)) = self.global_parent.filter(|_| self.access.primary.is_none()) {
-            let skipped =
-                Box::pin(global_parents::exclude_children(table, entries.iter().map(|(key, _)| key.clone()).collect(), wait, cx)).await?;
-            entries.retain(|(key, _)| !skipped.contains(key));
-        }
         if let Some(program) = &self.program {
             return program::decoded(&entries, program.width);
         }
@@ -651,12 +652,7 @@ impl Started {
                 let wanted = self.lock_rows.min(self.left.filter(|_| !self.filter_here).unwrap_or(u64::MAX));
                 let most = self.fetched_max.min(usize::try_from(wanted).unwrap_or(usize::MAX));
                 let mut keys = primary_keys(&self.access.reader, primary, entries.iter().take(most).map(|(key, value)| (key, value)))?;
-                let mut rows = fetch_rows(reader, &keys, self.lock, cx).await?;
-                if let Some((table, wait)) = self.global_parent {
-                    let locked = keys.iter().zip(&rows).filter(|(_, row)| row.is_some()).map(|(key, _)| key.clone()).collect();
-                    let skipped = Box::pin(global_parents::exclude_children(table, locked, wait, cx)).await?;
-                    keys.iter().zip(&mut rows).filter(|(key, _)| skipped.contains(key)).for_each(|(_, row)| *row = None);
-                }
+                let rows = fetch_rows(reader, &keys, self.lock, self.global_parent, cx).await?;
                 self.fetched_max = next_fetch(self.fetched_max, rows.len(), keys.len());
                 keys.truncate(rows.len());
                 self.unfetched = entries.drain(rows.len()..).collect();
@@ -707,22 +703,6 @@ impl Started {
     }
 }
 
-/// Fetches the primary rows that secondary entries point to, in order; `None` where the row is gone or skipped.
-pub async fn fetch_primary(
-    key_reader: &EntryReader,
-    primary: &IndexLayout,
-    reader: &EntryReader,
-    entries: &[(Key, Bytes)],
-    lock: Option<Locking>,
-    cx: &mut ExecContext<'_>,
-) -> Result<Vec<Option<Vec<Datum>>>> {
-    let (keys, mut rows) = (primary_keys(key_reader, primary, entries.iter().map(|(key, value)| (key, value)))?, Vec::new());
-    while rows.len() < keys.len() {
-        rows.extend(fetch_rows(reader, &keys[rows.len()..], lock, cx).await?);
-    }
-    Ok(rows)
-}
-
 /// How many rows to read by key next, if so many of those that were `asked` for have fitted a batch.
 fn next_fetch(most: usize, fit: usize, asked: usize) -> usize {
     if fit < asked { fit + 1 } else { most.saturating_mul(2) }
@@ -746,8 +726,12 @@ pub(super) fn primary_keys<'e>(
 
 /// The stored rows with these primary keys, for `reader`.
 pub(super) async fn get_rows(reader: &EntryReader, keys: &[Key], lock: Option<Locking>, cx: &mut ExecContext<'_>) -> Result<Vec<Got>> {
+    cx.get(row_gets(reader, keys, lock)).await
+}
+
+fn row_gets(reader: &EntryReader, keys: &[Key], lock: Option<Locking>) -> Vec<Get> {
     let columns = if lock.is_some() { Columns::All } else { reader.dependency() };
-    cx.get(keys.iter().map(|key| Get { key: key.clone(), columns: columns.clone(), lock }).collect()).await
+    keys.iter().map(|key| Get { key: key.clone(), columns: columns.clone(), lock }).collect()
 }
 
 /// The rows with the first of these primary keys, as many as fit a batch with their large values; `None` where the row is gone or skipped.
@@ -755,9 +739,10 @@ async fn fetch_rows(
     reader: &EntryReader,
     keys: &[Key],
     lock: Option<Locking>,
+    global_parent: Option<ParentWriter>,
     cx: &mut ExecContext<'_>,
 ) -> Result<Vec<Option<Vec<Datum>>>> {
-    let mut got = get_rows(reader, keys, lock, cx).await?;
+    let mut got = global_parents::get(global_parent, row_gets(reader, keys, lock), cx).await?;
     got.truncate(cx.answers_that_fit(keys, &got, reader)?);
     cx.load_answers(keys, &mut got, reader, lock.is_some()).await?;
     let mut rows = Vec::with_capacity(got.len());

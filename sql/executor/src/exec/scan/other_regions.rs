@@ -16,7 +16,7 @@ use crate::exec::context::ExecContext;
 const UNORDERED_WAITS: usize = 8;
 
 /// One lookup of rows in all regions.
-pub(super) struct Lookup<'a> {
+pub(in crate::exec) struct Lookup<'a> {
     pub columns: &'a Columns,
     pub lock: Locking,
     /// At most this many of the keys exist.

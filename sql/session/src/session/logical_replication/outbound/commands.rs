@@ -40,7 +40,7 @@ pub(in crate::session) struct ReplicationConnection {
 
 enum TemporarySlot {
     /// The lock of its row. The job of the change log removes a row that is not locked.
-    Stored { _lock: ObjectLocks },
+    Stored(Arc<ObjectLocks>),
     /// Before cluster version 10: an open transaction at its position.
     Local(parking_lot::Mutex<Box<dyn KvTxn>>),
 }
@@ -140,7 +140,9 @@ impl Session {
             }
             Command::DropSlot { name, waits } => {
                 match self.temporary_slots().remove(&name) {
-                    Some(TemporarySlot::Stored { .. }) => slots::remove_locked(&self.db, &slots::temporary_name(&name, self.pid)).await?,
+                    Some(TemporarySlot::Stored(lock)) => {
+                        slots::remove_locked(&self.db, &slots::temporary_name(&name, self.pid), &lock).await?
+                    }
                     Some(TemporarySlot::Local(_)) => {}
                     None => slots::remove(&self.db, &name, self.pid, if waits { LockWait::Block(None) } else { HANDOVER }).await?,
                 }
@@ -194,8 +196,9 @@ impl Session {
             recorded_tables::edit(&db, (of, true), move |slots| _ = slots.insert(row.clone(), tables.clone())).await?;
         }
         let created = slots::create(&db, &row, (of, pid), Box::pin(self.slot_snapshot(is_used))).await?;
+        slots::confirm_lock(&lock).await?;
         if is_temporary {
-            self.temporary_slots().insert(name.to_owned(), TemporarySlot::Stored { _lock: lock });
+            self.temporary_slots().insert(name.to_owned(), TemporarySlot::Stored(Arc::new(lock)));
         }
         Ok(created)
     }
@@ -205,17 +208,18 @@ impl Session {
         if self.status() != TransactionStatus::Idle {
             return Err(SqlError::new(SqlState::ACTIVE_SQL_TRANSACTION, "START_REPLICATION cannot run inside a transaction block"));
         }
-        let (db, of, pid, mut lock, mut slot) = (self.db.clone(), self.database, self.pid, ObjectLocks::default(), None);
+        let (db, of, pid, mut lock, mut slot) = (self.db.clone(), self.database, self.pid, Arc::default(), None);
         match name.map(|name| (self.temporary_slots().get_mut(&name), name)) {
             Some((Some(TemporarySlot::Local(txn)), _)) => from = from.max(position_after(txn.get_mut().read_timestamp())),
-            Some((Some(TemporarySlot::Stored { .. }), name)) => {
+            Some((Some(TemporarySlot::Stored(held)), name)) => {
+                lock = held.clone();
                 let row = slots::temporary_name(&name, pid);
                 slot = Some((row.clone(), slots::find(&db, &row).await?.ok_or_else(|| slots::missing(&name))?));
             }
             Some((None, name)) => {
                 let (found, taken) = slots::acquire(&db, &name, pid, HANDOVER).await?;
                 slots::check_database(&name, &found, of)?;
-                (slot, lock) = (Some((name, found)), taken);
+                (slot, lock) = (Some((name, found)), Arc::new(taken));
             }
             None if from == 0 => from = position_after(db.kv.now()),
             None => {}

@@ -79,8 +79,8 @@ async fn maintain_forever(database: &Arc<Database>, pid: i32) -> Result<()> {
 async fn clean_up_slots(database: &Database, catalog: &CatalogSnapshot, all: &BTreeMap<String, Slot>, pid: i32) -> Result<()> {
     for (name, slot) in all {
         if slots::is_temporary(name) {
-            if let Some(_lock) = claim(&*database.kv, slots::lock_name(name), pid, LockWait::NoWait).await? {
-                slots::remove_locked(database, name).await?;
+            if let Some(lock) = claim(&*database.kv, slots::lock_name(name), pid, LockWait::NoWait).await? {
+                slots::remove_locked(database, name, &lock).await?;
             }
         } else if slot.start.is_some_and(|start| start.is_provisional)
             && !Definitions::in_database(catalog, slot.database)?.publications.is_empty()
@@ -94,12 +94,12 @@ async fn clean_up_slots(database: &Database, catalog: &CatalogSnapshot, all: &BT
 /// Gives the slots of an earlier release their start in the log. A connected consumer does that itself.
 async fn start_idle_slots(database: &Database, all: &BTreeMap<String, Slot>, pid: i32) -> Result<()> {
     for (name, _) in all.iter().filter(|(_, slot)| slot.start.is_none()) {
-        if let Some(_lock) = claim(&*database.kv, slots::lock_name(name), pid, LockWait::NoWait).await?
+        if let Some(lock) = claim(&*database.kv, slots::lock_name(name), pid, LockWait::NoWait).await?
             && let Some(slot) = slots::find(database, name).await?.filter(|slot| slot.start.is_none())
             && recorded_tables::present_definitions(database, slot.database).await?.recording.is_some()
         {
             let start = change_log::start_at_snapshot(database, (slot.database, pid), change_log::snapshot_now(database)).await?;
-            slots::edit(database, name, move |slot| slot.start = Some(start)).await?;
+            slots::edit_locked(database, name, &lock, move |slot| slot.start = Some(start)).await?;
         }
     }
     Ok(())
@@ -115,9 +115,10 @@ async fn update_recording(database: &Arc<Database>, catalog: &CatalogSnapshot, a
         }
         for name in definitions.recording.unwrap_or_default().into_keys() {
             if all.get(&name).is_none_or(|slot| slot.database != of)
-                && let Some(_lock) = claim(&*database.kv, slots::lock_name(&name), pid, LockWait::NoWait).await?
+                && let Some(lock) = claim(&*database.kv, slots::lock_name(&name), pid, LockWait::NoWait).await?
                 && slots::find(database, &name).await?.is_none_or(|slot| slot.database != of)
             {
+                slots::confirm_lock(&lock).await?;
                 recorded_tables::edit(database, (of, false), move |slots| _ = slots.remove(&name)).await?;
             }
         }

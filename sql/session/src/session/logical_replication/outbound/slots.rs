@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use meridian_clock::Timestamp;
 pub(super) use meridian_sql_ddl::subscription_options::check_slot_name;
-use meridian_txn::api::{KvTxn, LockWait, ObjectLocks};
+use meridian_txn::api::{KvError, KvTxn, LockCover, LockWait, ObjectLocks};
 
 use super::super::{claim, claims, reader};
 use super::change_log;
@@ -72,6 +72,16 @@ pub(super) async fn lock(database: &Database, name: &str, pid: i32, wait: LockWa
     Err(SqlError::new(SqlState::OBJECT_IN_USE, format!("replication slot \"{name}\" is active{holder}")))
 }
 
+/// Fails if the session has lost the lock of its slot, which another session may have by now.
+pub(super) async fn confirm_lock(lock: &ObjectLocks) -> Result<Option<LockCover>> {
+    lock.confirm().await.map_err(|error| match error {
+        KvError::Retry { .. } => SqlError::new(SqlState::OBJECT_IN_USE, "this session has lost its replication slot")
+            .detail("Its node did not answer the other nodes for several seconds, so another consumer may have taken the slot.")
+            .hint("Connect again."),
+        other => other.into(),
+    })
+}
+
 pub(super) async fn find(database: &Database, name: &str) -> Result<Option<Slot>> {
     state::read(&mut *reader(&*database.kv, None), name.as_bytes()).await
 }
@@ -124,12 +134,17 @@ async fn insert(txn: &mut dyn KvTxn, name: String, slot: Slot) -> Result<()> {
 }
 
 pub(super) async fn remove(database: &Database, name: &str, pid: i32, wait: LockWait) -> Result<()> {
-    let _lock = acquire(database, name, pid, wait).await?;
-    remove_locked(database, name).await
+    let (_, lock) = acquire(database, name, pid, wait).await?;
+    remove_locked(database, name, &lock).await
 }
 
-pub(super) async fn remove_locked(database: &Database, name: &str) -> Result<()> {
-    database.catalog.internal(|txn| Box::pin(std::future::ready(state::write::<Slot>(txn, name.as_bytes(), None)))).await
+pub(super) async fn remove_locked(database: &Database, name: &str, lock: &ObjectLocks) -> Result<()> {
+    let cover = confirm_lock(lock).await?;
+    let remove = |txn: &mut dyn KvTxn| {
+        cover.iter().try_for_each(|cover| txn.cover(cover.clone()))?;
+        state::write::<Slot>(txn, name.as_bytes(), None)
+    };
+    database.catalog.internal(|txn| Box::pin(std::future::ready(remove(txn)))).await
 }
 
 /// Removes the slots of a database, in the transaction that drops it. No consumer is connected to it any more.
@@ -139,16 +154,16 @@ pub(in crate::session) async fn remove_slots_of(database: Oid, txn: &mut dyn KvT
 }
 
 /// Moves a slot to `position`, unless it is further. Returns where it is.
-pub(super) async fn advance(database: &Database, name: &str, position: u64) -> Result<u64> {
+pub(super) async fn advance(database: &Database, name: &str, lock: &ObjectLocks, position: u64) -> Result<u64> {
     let kv = &*database.kv;
     let end = if is_lsn(position) { head(kv, None).await?.lsn } else { 0 };
     let position = position.min(end.max(kv.now().as_raw()));
-    let confirmed = edit(database, name, move |slot| confirm(slot, position)).await?.confirmed;
+    let confirmed = edit_locked(database, name, lock, move |slot| confirm(slot, position)).await?.confirmed;
     if is_lsn(confirmed) || !is_lsn(position) {
         return Ok(confirmed);
     }
     let as_timestamp = position_after(times_of(kv, position).await?.0);
-    Ok(edit(database, name, move |slot| confirm(slot, as_timestamp)).await?.confirmed)
+    Ok(edit_locked(database, name, lock, move |slot| confirm(slot, as_timestamp)).await?.confirmed)
 }
 
 /// An LSN counts only from the slot's start in the log.
@@ -163,9 +178,15 @@ fn confirm(slot: &mut Slot, position: u64) {
 pub(in crate::session) struct SlotMoves(Vec<(String, u64)>);
 
 impl SlotMoves {
-    pub(super) async fn advance(&mut self, database: &Database, (name, slot): (&str, &Slot), position: u64) -> Result<u64> {
+    pub(super) async fn advance(
+        &mut self,
+        database: &Database,
+        (name, slot): (&str, &Slot),
+        lock: &ObjectLocks,
+        position: u64,
+    ) -> Result<u64> {
         self.0.push((name.to_owned(), slot.confirmed));
-        advance(database, name, position).await
+        advance(database, name, lock, position).await
     }
 
     pub fn mark(&self) -> usize {
@@ -183,12 +204,24 @@ impl SlotMoves {
 
 /// Changes a slot's row, and returns it.
 pub(super) async fn edit(database: &Database, name: &str, change: impl Fn(&mut Slot) + Copy + Send + Sync + 'static) -> Result<Slot> {
-    async fn write(txn: &mut dyn KvTxn, name: String, change: impl Fn(&mut Slot)) -> Result<Slot> {
+    edit_locked(database, name, &ObjectLocks::default(), change).await
+}
+
+/// The same, in a transaction that commits only while `lock` is held.
+pub(super) async fn edit_locked(
+    database: &Database,
+    name: &str,
+    lock: &ObjectLocks,
+    change: impl Fn(&mut Slot) + Copy + Send + Sync + 'static,
+) -> Result<Slot> {
+    async fn write(txn: &mut dyn KvTxn, name: String, cover: Option<LockCover>, change: impl Fn(&mut Slot)) -> Result<Slot> {
         let mut slot: Slot = state::lock(txn, name.as_bytes()).await?.ok_or_else(|| missing(&name))?;
         change(&mut slot);
+        cover.into_iter().try_for_each(|cover| txn.cover(cover))?;
         state::write(txn, name.as_bytes(), Some(&slot)).map(|()| slot)
     }
-    database.catalog.internal(|txn| Box::pin(write(txn, name.to_owned(), change))).await
+    let cover = confirm_lock(lock).await?;
+    database.catalog.internal(|txn| Box::pin(write(txn, name.to_owned(), cover.clone(), change))).await
 }
 
 /// The cluster's identifier. The first caller draws it.
@@ -226,14 +259,14 @@ pub(in crate::session) async fn call_function(
         }
         ("pg_replication_slot_advance", [_, Datum::Other(target)]) => {
             let Other::Lsn(target) = **target else { return Err(SqlError::internal("a position of another type")) };
-            let (slot, _lock) = acquire(database, name, pid, HANDOVER).await?;
+            let (slot, lock) = acquire(database, name, pid, HANDOVER).await?;
             check_database(name, &slot, of)?;
             if target < slot.confirmed {
                 let (target, least) = (super::super::pgoutput::Lsn(target), super::super::pgoutput::Lsn(slot.confirmed));
                 let message = format!("cannot advance replication slot to {target}, minimum is {least}");
                 return Err(SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
             }
-            moves.advance(database, (name, &slot), target).await?
+            moves.advance(database, (name, &slot), &lock, target).await?
         }
         _ => return Err(SqlError::unsupported(format!("function {function}"))),
     };

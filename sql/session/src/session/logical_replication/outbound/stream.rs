@@ -1,9 +1,11 @@
 //! Runs a stream: its reader, its keepalives, and the feedback that moves its slot.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::FutureExt;
 use meridian_txn::api::ObjectLocks;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
@@ -23,13 +25,15 @@ const PING_EVERY: Duration = Duration::from_secs(10);
 /// The changes for one consumer, after `START_REPLICATION`.
 pub struct ChangeStream {
     reader: Box<SlotReader>,
-    _slot_lock: ObjectLocks,
+    slot_lock: Arc<ObjectLocks>,
     timeout: Option<Duration>,
 }
 
 /// What the tasks of a stream share.
 struct Link<'l> {
     database: &'l Database,
+    slot_lock: &'l ObjectLocks,
+    /// Leads to [`Link::forward`].
     frames: mpsc::Sender<Vec<Bytes>>,
     /// The position that a keepalive may report.
     sent: AtomicU64,
@@ -37,8 +41,8 @@ struct Link<'l> {
 }
 
 impl ChangeStream {
-    pub(super) fn new(reader: SlotReader, slot_lock: ObjectLocks, timeout: Option<Duration>) -> Self {
-        ChangeStream { reader: Box::new(reader), _slot_lock: slot_lock, timeout }
+    pub(super) fn new(reader: SlotReader, slot_lock: Arc<ObjectLocks>, timeout: Option<Duration>) -> Self {
+        ChangeStream { reader: Box::new(reader), slot_lock, timeout }
     }
 
     /// `wal_sender_timeout`: the caller ends the stream when the consumer has sent nothing for this long.
@@ -46,17 +50,20 @@ impl ChangeStream {
         self.timeout
     }
 
-    /// Sends the contents of CopyData messages to `frames`, and takes the consumer's from `feedback`, until that is closed.
-    pub async fn run(mut self, frames: mpsc::Sender<Vec<Bytes>>, feedback: mpsc::Receiver<Bytes>) -> Result<()> {
+    /// Sends the contents of CopyData messages to `output`, and takes the consumer's from `feedback`, until that is closed.
+    pub async fn run(mut self, output: mpsc::Sender<Vec<Bytes>>, feedback: mpsc::Receiver<Bytes>) -> Result<()> {
         let (Consumer { database, cancel, .. }, slot) = (self.reader.consumer.clone(), self.reader.slot.clone());
-        let link = Link { database: &database, frames, sent: self.reader.position.into(), has_feedback: false.into() };
+        let (frames, mut unsent) = mpsc::channel(1);
+        let link =
+            Link { database: &database, slot_lock: &self.slot_lock, frames, sent: self.reader.position.into(), has_feedback: false.into() };
         // A request goes out after one or two silent periods, so the consumer has half of the timeout for its answer.
         let ping_every = self.timeout.map_or(PING_EVERY, |timeout| PING_EVERY.min(timeout / 4));
         let all = async {
             tokio::select! {
                 biased;
                 outcome = link.follow_feedback(slot.as_deref(), feedback) => outcome,
-                outcome = self.reader.follow(&link.frames, &link.sent) => outcome,
+                outcome = link.forward(&mut unsent, &output) => outcome,
+                outcome = self.reader.follow(&link.frames, &link.sent).then(|outcome| link.flush().map(|()| outcome)) => outcome,
                 never = link.ping_forever(ping_every) => never,
             }
         };
@@ -67,6 +74,25 @@ impl ChangeStream {
 impl Link<'_> {
     fn keepalive(&self, wants_answer: bool) -> Vec<Bytes> {
         vec![Frame::Keepalive(Lsn(self.sent.load(Ordering::Relaxed)), wants_answer).encode(now_micros(self.database))]
+    }
+
+    /// Passes frames on while the session holds the slot. Fails when it has lost the slot, also if there is nothing to send.
+    async fn forward(&self, unsent: &mut mpsc::Receiver<Vec<Bytes>>, output: &mpsc::Sender<Vec<Bytes>>) -> Result<()> {
+        loop {
+            // A consumer that has left closes the feedback too, and the last feedback must still move the slot.
+            let Ok(room) = output.reserve().await else { return std::future::pending().await };
+            let frames = tokio::time::timeout(REPORT_EVERY, unsent.recv()).await.ok().flatten();
+            slots::confirm_lock(self.slot_lock).await?;
+            if let Some(frames) = frames {
+                room.send(frames);
+            }
+        }
+    }
+
+    /// Waits until [`Link::forward`] has passed on all frames so far: it takes a batch only when it is done with the one before.
+    async fn flush(&self) {
+        _ = self.frames.send(Vec::new()).await;
+        _ = self.frames.reserve().await;
     }
 
     /// Asks a silent consumer for feedback. The request waits for its turn, so it also reaches a consumer that is behind.
@@ -94,7 +120,7 @@ impl Link<'_> {
                 }
             }
             if let Some(slot) = slot.filter(|_| confirmed > stored && (is_closed || Instant::now() >= next_store)) {
-                stored = slots::advance(self.database, slot, std::mem::take(&mut confirmed)).await?;
+                stored = slots::advance(self.database, slot, self.slot_lock, std::mem::take(&mut confirmed)).await?;
                 next_store = Instant::now() + REPORT_EVERY;
             }
             if is_closed {

@@ -1,0 +1,137 @@
+//! `INSERT … ON CONFLICT` on a table whose unique keys may stand in any region.
+//!
+//! The statement looks for each key at home, then in the other regions, and proposes the row where it finds the key. Only then does it lock that
+//! row, which may have moved or gone meanwhile. In that case it searches again, this time under locks.
+
+use bytes::Bytes;
+use meridian_txn::api::Got;
+use rustc_hash::FxHashSet;
+
+use super::regional::{Probe, Spread, has, is_untouched, key_lock, proof, read, spread, taken};
+use super::{region_key, values_of};
+use crate::catalog::descriptor::RelationDescriptor;
+use crate::error::Result;
+use crate::exec::context::{ExecContext, table_of};
+use crate::plan::node::RowChecks;
+use crate::types::Datum;
+
+/// Which versions a search sees.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::exec) enum Search {
+    /// Those of the snapshot, where the isolation level allows.
+    First,
+    /// The newest ones.
+    Again,
+}
+
+/// The rows in the way of some proposed ones.
+#[derive(Default)]
+pub(in crate::exec) struct Found {
+    /// Their entries in the arbiters.
+    pub entries: Vec<Bytes>,
+    /// The locks that the search has taken for their keys. No proof depends on them.
+    pub locks: Vec<Bytes>,
+    /// The position of each row that is now proposed elsewhere, with the number and the name of its first region.
+    homes: Vec<(usize, Datum, Datum)>,
+}
+
+impl Found {
+    /// Proposes the rows in their first regions again.
+    pub fn undo(self, relation: &RelationDescriptor, rows: &mut [Vec<Datum>]) -> Result<()> {
+        let Some(place) = region_ordinal(relation)? else { return Ok(()) };
+        for (at, number, name) in self.homes.into_iter().rev() {
+            (rows[at][0], rows[at][place]) = (number, name);
+        }
+        Ok(())
+    }
+}
+
+fn region_ordinal(relation: &RelationDescriptor) -> Result<Option<usize>> {
+    let Some(by_row) = relation.by_row() else { return Ok(None) };
+    Ok(table_of(relation)?.columns.iter().position(|column| column.id == by_row.column))
+}
+
+/// The key of one proposed row in one arbiter.
+struct ArbiterKey {
+    /// In the row's own region.
+    entry: Bytes,
+    /// In all regions.
+    probes: Vec<Probe>,
+}
+
+/// Proposes each row where a row with its key is. `arbiters`: the indexes that count; none: all.
+pub(in crate::exec) async fn propose_where_found(
+    relation: &RelationDescriptor,
+    arbiters: &[u32],
+    checks: &RowChecks,
+    rows: &mut [Vec<Datum>],
+    search: Search,
+    cx: &mut ExecContext<'_>,
+) -> Result<Found> {
+    let (Some(by_row), Some(place)) = (relation.by_row(), region_ordinal(relation)?) else { return Ok(Found::default()) };
+    let (mut keys, others) = unique_keys(relation, arbiters, checks, rows, cx)?;
+    let mut found = Found::default();
+    if search == Search::First {
+        let mut at_home = read(&keys.iter().map(|key| key.entry.clone()).collect::<Vec<_>>(), cx).await?.into_iter();
+        found.entries.extend(keys.extract_if(.., |_| matches!(at_home.next(), Some(Got::Value(Some(_))))).map(|key| key.entry));
+    }
+    let key_count = keys.len();
+    let elsewhere: usize = keys.iter().map(|key| key.probes.len().saturating_sub(1)).sum();
+    let lock = if search == Search::First { proof(elsewhere, cx) } else { Some(key_lock(cx)) };
+    // With its own key among them, every writer of a key asks for the same locks, in the same order.
+    let asked = |key: ArbiterKey| key.probes.into_iter().filter(move |probe| lock.is_some() || probe.entry != key.entry);
+    let mut probes: Vec<Probe> = keys.into_iter().flat_map(asked).collect();
+    let of_arbiters = probes.len();
+    // A row that is inserted needs its other keys checked too, so they share the trip. Locks on them would be in the way if it is not.
+    if lock.is_none() && proof(probes.len() + others.len(), cx).is_none() {
+        let asking: FxHashSet<usize> = probes.iter().map(|probe| probe.of).collect();
+        probes.extend(others.into_iter().filter(|probe| asking.contains(&probe.of)));
+    }
+    let all_keys = probes.iter().flat_map(|probe| [&probe.entry].into_iter().chain(&probe.claim).map(|key| (probe.of, key)));
+    let unlocked: Vec<(usize, &Bytes)> = all_keys.filter(|(_, key)| lock.is_some() && is_untouched(key, cx)).collect();
+    let there = taken(&probes, key_count, lock, cx).await?;
+
+    let (regions, mut conflicting) = (by_row.values(table_of(relation)?), FxHashSet::default());
+    for probe in probes[..of_arbiters].iter().filter(|probe| there.contains(&probe.entry)) {
+        let Some((_, name)) = regions.iter().find(|(number, _)| *number == probe.region) else { continue };
+        if conflicting.insert(probe.of) {
+            let row = &mut rows[probe.of];
+            found.homes.push((probe.of, row[0].clone(), row[place].clone()));
+            (row[0], row[place]) = (Datum::Int4(probe.region), name.clone());
+            found.entries.push(probe.entry.clone());
+        }
+    }
+    let is_needless = |(of, key): &(usize, &Bytes)| conflicting.contains(of) && cx.txn.lock_strength(key).is_some();
+    found.locks = unlocked.into_iter().filter(is_needless).map(|(_, key)| key.clone()).collect();
+    let is_proven_absent = |probe: &Probe| !there.contains(&probe.entry) && (lock.is_none() || !conflicting.contains(&probe.of));
+    cx.state.checks.known.absent.extend(probes.into_iter().filter(is_proven_absent).map(|probe| probe.entry));
+    Ok(found)
+}
+
+/// The keys of `rows` in the arbiters, and their other unique keys in the other regions.
+fn unique_keys(
+    relation: &RelationDescriptor,
+    arbiters: &[u32],
+    checks: &RowChecks,
+    rows: &[Vec<Datum>],
+    cx: &mut ExecContext<'_>,
+) -> Result<(Vec<ArbiterKey>, Vec<Probe>)> {
+    let (table, mut keys, mut others) = (table_of(relation)?, Vec::new(), Vec::new());
+    for index in relation.by_row().into_iter().flat_map(|by_row| spread(table, by_row)) {
+        let spread = Spread::new(relation, index)?;
+        let columns: Vec<u32> = index.keys.iter().map(|key| key.column).collect();
+        for (at, row) in rows.iter().enumerate() {
+            let values = values_of(table, &columns, row);
+            let is_null = !index.nulls_not_distinct && values.iter().any(Datum::is_null);
+            if is_null || !has(index, checks, row, cx)? || region_key::confines(relation, index, (None, row), cx)? {
+                continue;
+            }
+            if arbiters.is_empty() || arbiters.contains(&index.id) {
+                keys.push(ArbiterKey { entry: spread.layout.key_of_values(&values)?, probes: spread.probes(at, &values)? });
+            } else {
+                others.extend(spread.elsewhere(at, &values)?);
+            }
+        }
+    }
+    Ok((keys, others))
+}
