@@ -109,3 +109,6 @@ select pg_get_expr(indpred, indrelid) from pg_index where indexrelid = 'either_o
 create extension citext;
 set search_path = '';
 select 'a'::public.citext is distinct from 'A'::public.citext;
+
+create table public.in_schema (place text default current_schema, called text default current_schema());
+select pg_get_expr(adbin, adrelid) from pg_attrdef where adrelid = 'public.in_schema'::regclass order by adnum;

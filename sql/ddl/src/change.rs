@@ -94,8 +94,16 @@ impl DdlRun<'_> {
             Change::Codebook(table, change) => Box::pin(self.change_codebook(table, change)).await?,
             Change::RegionKeys(altered) => self.settle_region_keys(altered)?,
             Change::StoreOption(relation, option) => self.store_option(relation, option)?,
-            Change::DiscardTemporary => Box::pin(self.discard_temporary_schema()).await?,
-            Change::Discard(relations) => Box::pin(self.discard(&relations)).await?,
+            Change::DiscardTemporary => {
+                let before = self.changes.snapshot().clone();
+                self.discard_temporary_schema()?;
+                Box::pin(self.drop_orphans(&before)).await?;
+            }
+            Change::Discard(relations) => {
+                let before = self.changes.snapshot().clone();
+                self.discard(&relations)?;
+                Box::pin(self.drop_orphans(&before)).await?;
+            }
         }
         Ok(String::new())
     }

@@ -17,6 +17,7 @@
 //!
 //! Before cluster version 10 each node schedules for itself, with records in its memory. Handlers then take the locks of the earlier releases.
 
+mod cron_zone;
 mod kind;
 mod record;
 mod run;

@@ -218,12 +218,10 @@ impl Printer<'_> {
             }
             Expr::Extract { field, expr, .. } => {
                 let field = match field {
-                    ast::DateTimeField::Custom(name) if name.value.bytes().all(|b| b.is_ascii_alphabetic() || b == b'_') => {
-                        name.value.clone()
-                    }
-                    other => other.to_string(),
+                    ast::DateTimeField::Custom(name) => quote_ident(&name.value),
+                    other => other.to_string().to_lowercase(),
                 };
-                atom(format!("EXTRACT({} FROM {})", field.to_lowercase(), self.argument(expr, None)))
+                atom(format!("EXTRACT({field} FROM {})", self.argument(expr, None)))
             }
             Expr::Value(value) => atom(self.styled(&value.value, expected).unwrap_or_else(|| literal(&value.value, expected))),
             Expr::TypedString(typed) => match &typed.value.value {

@@ -73,6 +73,24 @@ fn refuse(_: &mut EvalContext<'_>, x: &[Datum]) -> Result<Datum> {
     ))
 }
 
+/// Fails because a view hides the row that an upsert would update. Its argument is the view's name.
+pub static REFUSE_HIDDEN: FunctionDef = FunctionDef {
+    oid: 0,
+    name: "view_security",
+    args: &[],
+    variadic: true,
+    optional: 0,
+    returns: DataType::BOOL,
+    strict: false,
+    volatility: Volatility::Volatile,
+    body: FunctionBody::Scalar(refuse_hidden),
+};
+
+fn refuse_hidden(_: &mut EvalContext<'_>, x: &[Datum]) -> Result<Datum> {
+    let view = x.first().and_then(Datum::as_str).unwrap_or_default();
+    Err(SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, format!("conflicting row is not visible through view \"{view}\"")))
+}
+
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;

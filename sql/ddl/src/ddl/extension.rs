@@ -53,6 +53,9 @@ impl DdlRun<'_> {
             Some(schema) => self.schema_oid(schema)?,
             None => self.creation_schema()?,
         };
+        if self.is_temporary_schema(schema) {
+            return Err(SqlError::new(SqlState::INVALID_SCHEMA_NAME, "schema \"pg_temp\" does not exist"));
+        }
         self.check_prerequisites(name)?;
         self.names_must_be_free(name, schema)?;
         let id = self.store.allocate_oid().await?;

@@ -317,8 +317,8 @@ impl DdlRun<'_> {
     pub async fn execute(&mut self, ddl: &Ddl) -> Result<String> {
         let before = Box::new(self.catalog().clone());
         let tag = self.change(ddl).await?;
-        let changed = self.drop_orphans().await?;
-        Box::pin(self.conform_after_cascade(&before, changed)).await?;
+        self.may_use_added_types(&before)?;
+        Box::pin(self.drop_orphans(&before)).await?;
         self.apply_row_ttl(&before).await?;
         self.templates_must_stay_empty(ddl, &before)?;
         self.pin_sort_keys(&before);
@@ -328,19 +328,21 @@ impl DdlRun<'_> {
         Ok(tag)
     }
 
-    /// Returns the composite types and row types that have lost attributes.
-    async fn drop_orphans(&mut self) -> Result<Vec<DataType>> {
+    /// Drops the columns whose types were dropped since `before`, and rewrites the composite values that have lost attributes.
+    pub(crate) async fn drop_orphans(&mut self, before: &CatalogSnapshot) -> Result<()> {
         let mut changed = vec![];
-        while let Some((table, column)) = self.orphans.pop() {
+        while let Some(&(table, _)) = self.orphans.last() {
+            let mut columns: Vec<String> = self.orphans.extract_if(.., |(of, _)| *of == table).map(|(_, column)| column).collect();
+            columns.reverse();
             changed.push(DataType(table));
             if self.catalog().relations.contains_key(&table) {
-                // What goes with it has been told of.
+                // What goes with them has been told of.
                 let told = self.notices.len();
-                Box::pin(self.drop_column(table, &column, true, true)).await?;
+                Box::pin(self.drop_columns(table, &columns, true, true)).await?;
                 self.notices.truncate(told);
             }
         }
-        Ok(changed)
+        Box::pin(self.conform_after_cascade(before, changed)).await
     }
 
     async fn change(&mut self, ddl: &Ddl) -> Result<String> {

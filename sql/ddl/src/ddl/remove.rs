@@ -99,10 +99,9 @@ impl DdlRun<'_> {
     }
 
     /// Drops relations and what depends on them, and says nothing of it.
-    pub async fn discard(&mut self, relations: &[Oid]) -> Result<()> {
+    pub fn discard(&mut self, relations: &[Oid]) -> Result<()> {
         let said = self.notices.len();
         self.drop_relations(relations, "desired object(s)", true, None)?;
-        self.drop_orphans().await?;
         self.notices.truncate(said);
         Ok(())
     }

@@ -120,7 +120,14 @@ impl DdlRun<'_> {
                 IndexTarget::Column(name) => columns.push(statistics_column(&descriptor, &relation.name, name)?),
                 IndexTarget::Expression(e) => match &**e {
                     ast::Expr::Identifier(name) => columns.push(statistics_column(&descriptor, &relation.name, &name.value)?),
-                    e => expressions.push(self.analyzer.index_expression(self.catalog(), &relation, e)?.text),
+                    e => {
+                        let key = self.analyzer.index_expression(self.catalog(), &relation, e)?;
+                        if key.ty.is_pseudo() {
+                            let message = format!("expression has pseudo-type {}", key.ty.name());
+                            return Err(SqlError::new(SqlState::INVALID_TABLE_DEFINITION, message));
+                        }
+                        expressions.push(key.text);
+                    }
                 },
             }
         }

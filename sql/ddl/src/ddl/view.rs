@@ -14,6 +14,7 @@ use crate::types::DataType;
 impl DdlRun<'_> {
     pub(super) async fn create_view(&mut self, create: &CreateView) -> Result<()> {
         let shape = self.analyzer.query(self.changes.snapshot(), &create.query)?;
+        self.may_use_types_in(&shape.text)?;
         let collations = self.analyzer.collations(self.changes.snapshot(), &create.query)?;
         let temporary = |id: &Oid| self.catalog().relations.get(id).is_some_and(|r| self.is_temporary(r));
         let is_temporary_routine = |id: Oid| self.catalog().routine(id).is_some_and(|routine| routine.declared_schema.is_some());

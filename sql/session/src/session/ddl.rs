@@ -577,8 +577,12 @@ impl Session {
         }
         self.transaction().ddl =
             DdlLocking { tables: Some(LockMode::AccessExclusive), queueing: Queueing::Online, ..DdlLocking::default() };
-        let changed = self.change_catalog(Change::MarkPadded { table }).await?;
-        for job in changed.jobs {
+        self.change_catalog_and_rows(Change::MarkPadded { table }).await
+    }
+
+    /// Makes a change that no statement names, and the rewrites that it needs. The caller has asked for table locks.
+    pub(super) async fn change_catalog_and_rows(&mut self, change: Change<'_>) -> Result<()> {
+        for job in self.change_catalog(change).await?.jobs {
             self.job(job, Manner { locks: false, unread: false }).await?;
         }
         Ok(())

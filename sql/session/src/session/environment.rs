@@ -151,7 +151,7 @@ impl Environment {
             }
         }
         self.plan_environment = Arc::from(format!(
-            "{}\0{}\0{}\0{}\0{:?}\0{}\0{}\0{}\0{}\0{}\0{}\0{}\0{:?}\0{}",
+            "{}\0{}\0{}\0{}\0{:?}\0{}\0{}\0{}\0{}\0{}\0{}\0{}\0{:?}\0{}\0{}",
             view.database,
             self.former.unwrap_or(self.connected),
             self.role,
@@ -165,7 +165,8 @@ impl Environment {
             self.settings.get("row_security").unwrap_or_default(),
             view.settings.get("enable_indexscan").map_or("on", String::as_str),
             view.release(),
-            self.ttl_table.unwrap_or(0)
+            self.ttl_table.unwrap_or(0),
+            view.settings.get("restrict_nonsystem_relation_kind").map_or("", String::as_str)
         ));
         self.types.set_release(view.release());
         self.view = Arc::new(view);

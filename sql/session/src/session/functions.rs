@@ -356,7 +356,7 @@ impl ExecutorFunctions for SessionFunctions {
             }
             ("meridian_reload_schedule", [schedule]) => {
                 self.changes_schedules = self.db.jobs.are_shared();
-                schedule.as_str().map(meridian_sql_jobs::Schedule::of_pg_cron).transpose().map(|_| Datum::Void)
+                schedule.as_str().map(|text| meridian_sql_jobs::Schedule::of_pg_cron(text, false)).transpose().map(|_| Datum::Void)
             }
             ("current_query", []) => {
                 Ok(self.db.sessions.lock().get(&self.pid).map_or(Datum::Null, |entry| Datum::Text(entry.query.clone())))

@@ -42,21 +42,23 @@ impl Session {
             self.internal_write(&format!("DELETE FROM ONLY {table}"), None).await?;
         }
         if !dropped.is_empty() {
-            self.change_catalog(Change::Discard(dropped)).await?;
+            self.drop_temporary(Change::Discard(dropped)).await?;
         }
         Ok(())
     }
 
     /// DISCARD TEMP
     pub(super) async fn discard_temporary(&mut self) -> Result<()> {
-        if !self.temporary_now().is_empty() {
-            let locking = DdlLocking { tables: Some(LockMode::AccessExclusive), ..DdlLocking::default() };
-            let around = std::mem::replace(&mut self.transaction().ddl, locking);
-            let outcome = self.change_catalog(Change::DiscardTemporary).await;
-            self.transaction().ddl = around;
-            outcome?;
-        }
-        Ok(())
+        if self.temporary_now().is_empty() { Ok(()) } else { self.drop_temporary(Change::DiscardTemporary).await }
+    }
+
+    /// Drops temporary objects. Permanent ones that depend on them change too, so they are locked.
+    async fn drop_temporary(&mut self, change: Change<'_>) -> Result<()> {
+        let locking = DdlLocking { tables: Some(LockMode::AccessExclusive), ..DdlLocking::default() };
+        let around = std::mem::replace(&mut self.transaction().ddl, locking);
+        let outcome = Box::pin(self.change_catalog_and_rows(change)).await;
+        self.transaction().ddl = around;
+        outcome
     }
 
     /// Drops the defaults, triggers and other permanent objects that call the temporary routines of a session that ends.

@@ -297,7 +297,6 @@ impl Parser<'_> {
         }
         let call = match self.primary()? {
             Expr::Function(call) if call.over.is_none() && call.filter.is_none() && call.within_group.is_empty() => call,
-            Expr::Identifier(name) if name.value == "current_schema" => function(object(name), FunctionArguments::None),
             expr @ (Expr::Cast { .. }
             | Expr::Extract { .. }
             | Expr::Substring { .. }

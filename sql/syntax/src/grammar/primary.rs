@@ -161,7 +161,9 @@ impl Parser<'_> {
 
     fn type_or_function_word(&mut self) -> Result<Expr> {
         match self.word() {
-            "current_schema" if self.peek_at(1) != Some(&Token::LParen) => Ok(Expr::Identifier(self.label()?)),
+            "current_schema" if self.peek_at(1) != Some(&Token::LParen) => {
+                Ok(Expr::Function(function(object(self.label()?), FunctionArguments::None)))
+            }
             "collation" if self.word_at(1) == "for" => self.collation_for(),
             _ if self.peek_at(1) == Some(&Token::LParen) || self.peek_at(1).and_then(super::literals::text).is_some() => self.named(),
             // The word may begin a call: what cannot follow is the next token.

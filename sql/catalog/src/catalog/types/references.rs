@@ -435,6 +435,15 @@ pub fn shown_query(text: &str) -> String {
     }
 }
 
+/// The types that stored text names in casts, constants and column definition lists.
+pub fn named_types(text: &str) -> impl Iterator<Item = DataType> {
+    text.match_indices("\"@").filter_map(|(at, _)| {
+        let (name, rest) = text[at + 1..].split_once('"')?;
+        // These follow the name of a relation, and that of a range's constructor.
+        referenced(name).filter(|_| !rest.starts_with(['.', '(']))
+    })
+}
+
 /// Whether stored text names a type or an array of it, also as a `regtype` constant.
 pub fn mentions(text: &str, ty: DataType) -> bool {
     if !text.contains("\"@") {

@@ -122,7 +122,16 @@ impl DdlRun<'_> {
         self.jobs.push(Job::Backfill { table: relation.id, index });
     }
 
-    pub(in crate::ddl) async fn drop_column(&mut self, id: Oid, name: &str, if_exists: bool, cascade: bool) -> Result<()> {
+    pub(in crate::ddl) async fn drop_columns(&mut self, id: Oid, names: &[String], if_exists: bool, cascade: bool) -> Result<()> {
+        let mut with_key = None;
+        names.iter().try_for_each(|name| self.drop_column(id, name, if_exists, cascade, &mut with_key))?;
+        let Some(kind) = with_key else { return Ok(()) };
+        let new = self.current(id)?;
+        self.without_primary(&RelationDescriptor { kind, ..new.clone() }, new).await
+    }
+
+    /// If the primary key goes with the column, `with_key` gets the table as its rows are stored, for one rewrite after the last column.
+    fn drop_column(&mut self, id: Oid, name: &str, if_exists: bool, cascade: bool, with_key: &mut Option<RelationKind>) -> Result<()> {
         let relation = self.current(id)?;
         let table = relation.table().ok_or_else(|| not_a_table(&relation.name))?;
         let Some(column) = table.column_named(name).filter(|c| c.has_name()).cloned() else {
@@ -136,7 +145,7 @@ impl DdlRun<'_> {
         refuse_of_partition_key(&relation, column.id, "drop")?;
         crate::ddl::colocation::refuse_drop(&relation, name)?;
         self.drop_column_viewers(id, name, cascade)?;
-        self.drop_generated_from(id, &column, cascade).await?;
+        self.drop_generated_from(id, &column, cascade, with_key)?;
         self.drop_column_policies(id, &column, cascade)?;
         self.drop_column_readers(id, &column, cascade)?;
         self.drop_column_triggers(id, name, cascade)?;
@@ -197,14 +206,20 @@ impl DdlRun<'_> {
             self.forget_place(id, &stored, place)?;
         }
         if moves {
-            return self.without_primary(&old, new).await;
+            with_key.get_or_insert(old.kind);
         }
         self.changes.put_relation(new);
         Ok(())
     }
 
     /// Columns that are generated from a column go with it, or keep it.
-    async fn drop_generated_from(&mut self, id: Oid, column: &ColumnDescriptor, cascade: bool) -> Result<()> {
+    fn drop_generated_from(
+        &mut self,
+        id: Oid,
+        column: &ColumnDescriptor,
+        cascade: bool,
+        with_key: &mut Option<RelationKind>,
+    ) -> Result<()> {
         let relation = self.current(id)?;
         let Some(table) = relation.table() else { return Ok(()) };
         let uses = |c: &&ColumnDescriptor| !c.hidden && c.generated.as_deref().is_some_and(|g| names_column(g, table, column.id));
@@ -221,7 +236,7 @@ impl DdlRun<'_> {
         }
         self.tell_cascade(generated.iter().map(|g| format!("column {} of table {table_name}", g.name)).collect());
         for generated in &generated {
-            Box::pin(self.drop_column(id, &generated.name, false, true)).await?;
+            self.drop_column(id, &generated.name, false, true, with_key)?;
         }
         Ok(())
     }

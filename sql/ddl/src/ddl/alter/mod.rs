@@ -241,7 +241,7 @@ impl DdlRun<'_> {
             }
             AlterAction::DropColumn { if_exists, name, cascade } => {
                 let before = self.catalog().clone();
-                self.drop_column(id, name, *if_exists, *cascade).await?;
+                self.drop_columns(id, std::slice::from_ref(name), *if_exists, *cascade).await?;
                 self.conform_to_type(before, crate::types::DataType(id)).await
             }
             AlterAction::AlterColumn { name, change } => {

@@ -87,6 +87,7 @@ impl DdlRun<'_> {
         table.name.clone_from(&relation.name);
         let bound = self.analyzer.expression(self.catalog(), Some(&table), condition, DataType::BOOL, NO_TYPMOD, "WHERE");
         let pinned = bound.map_err(in_row_filter)?;
+        self.may_use_types_in(&pinned)?;
         let stored = row_filter::with_ids(&pinned, columns(&table))?;
         let ids = row_filter::column_ids(&stored)?;
         let used: Vec<&ColumnDescriptor> = columns(&table).iter().filter(|column| ids.contains(&column.id)).collect();

@@ -107,7 +107,7 @@ impl DdlRun<'_> {
         }
     }
 
-    fn creates_databases(&self) -> bool {
+    pub(super) fn creates_databases(&self) -> bool {
         self.catalog().role(self.role).is_some_and(|role| role.create_db)
     }
 

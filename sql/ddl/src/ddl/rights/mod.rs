@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   authorize    may the role make this schema change?
+//!   type_usage   may it use the types in what it has stored?
 //!   grant        privileges on objects
 //!   defaults     ALTER DEFAULT PRIVILEGES, and what new objects begin with
 //!   roles        CREATE, ALTER, DROP ROLE; roles in roles
@@ -22,6 +23,7 @@ mod password;
 mod policy;
 mod roles;
 mod setting;
+mod type_usage;
 
 pub use password::{SCRAM_ITERATIONS, md5_answer, scram_verifier};
 pub use policy::{condition_of_policy, query_of_policy};

@@ -8,7 +8,7 @@ use crate::catalog::descriptor::*;
 use crate::catalog::routine::FIRST_OID;
 use crate::catalog::store::Descriptor;
 use crate::ddl::DdlRun;
-use crate::error::Result;
+use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{DropObjects, ObjectWord, TypeStatement};
 use crate::rights::acl::{named_in, with_new_owner};
 use crate::rights::check::{columns, refused, system_table, word};
@@ -161,6 +161,9 @@ impl DdlRun<'_> {
             self.reassign_event_triggers(role, to)?;
             self.reassign_replication(role, to)?;
             for database in self.catalog().databases.values().filter(|d| d.owner == role).cloned().collect::<Vec<_>>() {
+                if role != to && !self.rights().is_superuser() && !self.creates_databases() {
+                    return Err(refused("permission denied to change owner of database"));
+                }
                 let mut database = database.as_ref().clone();
                 database.grants = database.grants.with_owner(role, to);
                 database.owner = to;
@@ -212,7 +215,7 @@ impl DdlRun<'_> {
         }
         let message =
             format!("cannot {what} objects owned by role {} because they are required by the database system", self.role_name(role));
-        Err(crate::error::SqlError::new(crate::error::SqlState::DEPENDENT_OBJECTS_STILL_EXIST, message))
+        Err(SqlError::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, message))
     }
 
     pub(super) async fn drop_owned(&mut self, roles: &[String], cascade: bool) -> Result<()> {
@@ -308,13 +311,24 @@ impl DdlRun<'_> {
         for id in relations {
             let mut relation = self.current(id)?;
             strip(&mut relation.grants, role);
-            // A policy for nobody else goes.
-            relation.policies.iter_mut().for_each(|policy| policy.roles.retain(|to| *to != role));
-            relation.policies.retain(|policy| !policy.roles.is_empty());
+            self.leave_policies(&mut relation, role);
             each_column(&mut relation, |grants| *grants = without(grants, role));
             self.changes.put_relation(relation);
         }
         Ok(())
+    }
+
+    /// Takes a role out of a table's policies, and drops those that were for it alone. Only the table's owner may: a policy can restrict the role.
+    fn leave_policies(&mut self, relation: &mut RelationDescriptor, role: Oid) {
+        if self.rights().has(relation.owner) {
+            relation.policies.iter_mut().for_each(|policy| policy.roles.retain(|to| *to != role));
+            return relation.policies.retain(|policy| !policy.roles.is_empty());
+        }
+        for policy in relation.policies.iter().filter(|policy| policy.roles.contains(&role)) {
+            let role = self.role_name(role);
+            let message = format!("role \"{role}\" could not be removed from policy \"{}\" for table \"{}\"", policy.name, relation.name);
+            self.notices.push(("WARNING", SqlError::new(SqlState::of("01006"), message)));
+        }
     }
 
     /// Gives a relation another owner, with all that the old one had been granted and had granted.

@@ -131,6 +131,7 @@ impl DdlRun<'_> {
                 Body::Atomic(queries.iter().map(|query| self.pinned_body(&routine, query)).collect::<Result<_>>()?)
             }
         };
+        routine.definitions().try_for_each(|text| self.may_use_types_in(text))?;
         let before = if let Some(RoutineBody::Source(_, before)) = create.body { before } else { None };
         let routine = self.store_routine(routine, create.or_replace).await?;
         self.jobs.push(Job::CheckRoutine { routine, before });

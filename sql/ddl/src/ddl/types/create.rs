@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use sqlparser::ast;
 
+use crate::catalog::descriptor::Oid;
 use crate::catalog::types::{CompositeDescriptor, RangeDescriptor, TypeKind, TypeOptions};
 use crate::ddl::DdlRun;
 use crate::error::{Result, SqlError, SqlState};
@@ -113,7 +114,7 @@ impl DdlRun<'_> {
         for (option, value) in options {
             match option.as_str() {
                 "subtype" => subtype = Some(self.analyzer.data_type(self.catalog(), value)?.0),
-                "multirange_type_name" => multirange = Some(last_name(value)),
+                "multirange_type_name" => multirange = Some(self.multirange_named(value, schema)?),
                 "subtype_diff" => difference = Some(last_name(value)),
                 // Keys are in the order of the type's own class and of collation C.
                 "collation" if !matches!(last_name(value).trim_matches('"'), "C" | "POSIX" | "default" | "ucs_basic") => {
@@ -135,6 +136,7 @@ impl DdlRun<'_> {
             let message = format!("range subtype cannot be {}", subtype.name());
             return Err(SqlError::new(SqlState::DATATYPE_MISMATCH, message));
         }
+        self.may_use(subtype)?;
         let options = self.range_options(subtype, collation.as_ref(), class)?;
         let multirange = multirange.unwrap_or_else(|| multirange_name(&name));
         self.no_type_named(schema, &multirange)?;
@@ -144,6 +146,19 @@ impl DdlRun<'_> {
         self.put_type_options(&descriptor, options)?;
         self.put_type(descriptor);
         Ok(())
+    }
+
+    /// The name that `MULTIRANGE_TYPE_NAME` gives, for a range type in `schema`.
+    fn multirange_named(&self, value: &ast::DataType, schema: Oid) -> Result<String> {
+        if let ast::DataType::Custom(name, _) = value
+            && let (Some(named), _) = self.split_name(name)?
+        {
+            self.may_create(name, Persistence::Permanent)?;
+            if named == "pg_temp" && !self.is_temporary_schema(schema) {
+                return Err(SqlError::unsupported("a temporary multirange type over a permanent range type"));
+            }
+        }
+        Ok(last_name(value))
     }
 
     /// Checks `COLLATION` and `SUBTYPE_OPCLASS`. An index takes the same classes: those that order as the type's default class does.

@@ -60,7 +60,8 @@ impl DdlRun<'_> {
     }
 
     fn domain_default(&self, domain: &DomainDescriptor, value: &ast::Expr) -> Result<String> {
-        self.analyzer.expression(self.changes.snapshot(), None, value, domain.base, domain.typmod, "DEFAULT")
+        let text = self.analyzer.expression(self.changes.snapshot(), None, value, domain.base, domain.typmod, "DEFAULT")?;
+        self.may_use_types_in(&text).map(|()| text)
     }
 
     async fn domain_check(&mut self, name: &str, domain: &DomainDescriptor, clause: &DomainClause) -> Result<DomainCheck> {
@@ -82,6 +83,7 @@ impl DdlRun<'_> {
         let row = value_row(domain);
         let catalog = self.changes.snapshot();
         let expression = self.analyzer.expression(catalog, Some(&row), condition, crate::types::DataType::BOOL, -1, "CHECK")?;
+        self.may_use_types_in(&expression)?;
         let oid = self.store.allocate_oid().await?;
         Ok(DomainCheck { oid, name, expression, validated: !not_valid, comment: None })
     }

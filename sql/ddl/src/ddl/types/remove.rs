@@ -650,13 +650,13 @@ impl DdlRun<'_> {
     }
 
     /// DISCARD TEMP: drops the session's relations, types and routines, and the permanent objects that depend on them.
-    pub(crate) async fn discard_temporary_schema(&mut self) -> Result<()> {
+    pub(crate) fn discard_temporary_schema(&mut self) -> Result<()> {
         let Some(schema) = self.catalog().temporary().schema().cloned() else { return Ok(()) };
         let (said, relations) = (self.notices.len(), self.catalog().temporary().relations());
         self.drop_types_in(schema.id, &schema.name, true)?;
         self.notices.truncate(said);
         let left: Vec<Oid> = relations.into_iter().filter(|id| self.catalog().relations.contains_key(id)).collect();
-        self.discard(&left).await
+        self.discard(&left)
     }
 
     /// The types of a schema that goes: those that others depend on keep it, unless all may go.

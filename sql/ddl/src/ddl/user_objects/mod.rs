@@ -23,7 +23,7 @@ use crate::front::statement::{
     AbsentForm, AbsentKind, AbsentObject, Attribute, AttributeValue, DropAbsent, ObjectAction, ObjectChange, ObjectStatement, RoutineWord,
 };
 use crate::functions::{FunctionBody, functions_named, quote_ident};
-use crate::rights::check::{denied, not_owner};
+use crate::rights::check::not_owner;
 use crate::types::DataType;
 
 /// The function of an operator or a cast.
@@ -184,7 +184,7 @@ impl DdlRun<'_> {
         self.rights().create_in(schema)
     }
 
-    fn is_temporary_schema(&self, schema: Oid) -> bool {
+    pub(super) fn is_temporary_schema(&self, schema: Oid) -> bool {
         self.catalog().temporary().schema().is_some_and(|own| own.id == schema)
     }
 
@@ -228,10 +228,7 @@ impl DdlRun<'_> {
 
     /// Checks that the role may use a type in an object that outlives the session.
     fn check_type_usage(&self, ty: DataType) -> Result<()> {
-        let element = ty.element().unwrap_or(ty);
-        if self.catalog().own_type(element).is_some_and(|own| !self.rights().on_type(own)) {
-            return Err(denied("type", &element.name()));
-        }
+        self.may_use(ty)?;
         if self.place_of_type(ty).is_some_and(|(schema, _)| self.is_temporary_schema(schema)) {
             return Err(SqlError::unsupported("an operator or a cast of a temporary type"));
         }

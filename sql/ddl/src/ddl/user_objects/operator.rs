@@ -12,7 +12,6 @@ use crate::front::statement::{Attribute, AttributeValue};
 use crate::functions::{all_operators, operators_named};
 use crate::rights::check::denied;
 use crate::types::DataType;
-use crate::types::release::Release;
 
 /// The two operators that an operator can name.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -28,6 +27,10 @@ impl Link {
             "negator" => Some(Link::Negator),
             _ => None,
         }
+    }
+
+    fn word(self) -> &'static str {
+        if self == Link::Commutator { "commutator" } else { "negator" }
     }
 
     fn of(self, operator: &mut Operator) -> &mut Oid {
@@ -101,6 +104,12 @@ impl DdlRun<'_> {
                 return error("42723", format!("operator {} already exists", object.name));
             }
             self.must_own_user_object(&existing)?;
+            if let Some(shell) = existing.operator() {
+                if shell.negator != 0 && operator.result != DataType::BOOL {
+                    return error("42P13", "only boolean operators can have negators");
+                }
+                self.check_result(&object, Link::Commutator, shell.commutator)?;
+            }
             (object.id, object.comment) = (existing.id, existing.comment);
         }
         self.put_user_object(object.clone());
@@ -111,9 +120,8 @@ impl DdlRun<'_> {
                 Some(other) => other,
                 None => self.create_shell(name, shell).await?,
             };
-            if Release::is_18() {
-                self.check_unpaired(object.id, link, other)?;
-            }
+            self.check_result(&object, link, other)?;
+            self.check_unpaired(object.id, link, other)?;
             self.link(object.id, link, other)?;
             *link.of(&mut operator) = other;
         }
@@ -184,12 +192,27 @@ impl DdlRun<'_> {
         Ok(id)
     }
 
-    /// The rules of PostgreSQL 18: operator `other` must not be paired with any but operator `id`, which is not its own negator.
+    /// An operator and its commutator or negator must return the same type. `other` may be a shell, or 0.
+    fn check_result(&self, object: &UserObject, link: Link, other: Oid) -> Result<()> {
+        let of_user = self.catalog().user_object(self.database, other).filter(|other| other.function() != 0);
+        let of_user = of_user.and_then(|other| Some((other.name.as_str(), other.operator()?.result)));
+        let found =
+            of_user.or_else(|| all_operators().find(|operator| operator.oid == other).map(|operator| (operator.name, operator.result)));
+        match found.zip(object.operator()) {
+            Some(((name, result), operator)) if result != operator.result => {
+                let message = format!("{} operator {name} does not return the same data type as operator {}", link.word(), object.name);
+                error("42P13", message)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Operator `other` must not be paired with any but operator `id`, which is not its own negator.
     fn check_unpaired(&self, id: Oid, link: Link, other: Oid) -> Result<()> {
         if other == id && link == Link::Negator {
             return error("42P13", "operator cannot be its own negator");
         }
-        let word = if link == Link::Commutator { "commutator" } else { "negator" };
+        let word = link.word();
         let of_user = |oid: Oid| self.catalog().user_object(self.database, oid);
         let built_in = |oid: Oid| all_operators().find(|operator| operator.oid == oid);
         let name_of = |oid: Oid| of_user(oid).map(|object| object.name.as_str()).or_else(|| Some(built_in(oid)?.name));
@@ -203,9 +226,6 @@ impl DdlRun<'_> {
 
     /// Makes operator `other` refer back to operator `id`, unless it refers to one already.
     fn link(&mut self, id: Oid, link: Link, other: Oid) -> Result<()> {
-        if other == id && link == Link::Negator {
-            return error("42P13", "operator cannot be its own negator or sort operator");
-        }
         let Some(mut object) = self.user_objects_where(|object| object.id == other).pop() else { return Ok(()) };
         self.must_own_user_object(&object)?;
         if let ObjectBody::Operator(operator) = &mut object.body
@@ -235,6 +255,7 @@ impl DdlRun<'_> {
                     if ![0, other].contains(link.of(&mut operator)) {
                         return is_fixed();
                     }
+                    self.check_result(&object, link, other)?;
                     self.check_unpaired(object.id, link, other)?;
                     self.link(object.id, link, other)?;
                     *link.of(&mut operator) = other;

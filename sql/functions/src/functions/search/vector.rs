@@ -1,15 +1,15 @@
 //! Functions that change a `tsvector` or take it apart.
 
 use super::{made, vector};
-use crate::error::{Result, SqlError, SqlState};
+use crate::error::{Result, SqlState};
 use crate::functions::args::{Entry, array, chr, err, invalid, one_dimension, s, text, text_array, txt};
 use crate::functions::sets::set;
-use crate::types::other::tsvector::{Lexeme, PLACE_MAX, TsVector, weight_letter, weight_of};
+use crate::types::other::tsvector::{Lexeme, PLACE_MAX, TsVector, check_lexeme_length, weight_letter, weight_of};
 use crate::types::{DataType, Datum};
 
 fn weight(d: &Datum) -> Result<u8> {
     let letter = chr(d)?;
-    weight_of(letter as char).ok_or_else(|| SqlError::internal(format!("unrecognized weight: {}", i32::from(letter))))
+    weight_of(letter as char).ok_or_else(|| invalid(format!("unrecognized weight: \"{}\"", letter as char)))
 }
 
 /// The lexemes that an array names; none of them may be NULL or empty.
@@ -81,6 +81,7 @@ pub(in crate::functions) const ENTRIES: &[Entry] = &[
         if names.contains(&"") {
             return err(SqlState::of("2200F"), "lexeme array may not contain empty strings");
         }
+        names.iter().try_for_each(|name| check_lexeme_length(name))?;
         Ok(made(TsVector::of(names.iter().map(|n| Lexeme { text: (*n).to_owned(), places: vec![] }).collect())))
     }),
     set("tsvector_unnest", |_, x, emit| {

@@ -18,6 +18,9 @@ use crate::types::{DataType, Datum, NO_TYPMOD, limits};
 /// Most levels of rows in a text. Each level doubles the quotes within it, so n levels take more than 2ⁿ bytes.
 const QUOTED_ROWS_MAX: u32 = limits::VALUE_BYTES_MAX.ilog2();
 
+/// The pseudo-type `internal`, of which SQL has no values.
+const INTERNAL: DataType = DataType(2281);
+
 impl Binder<'_> {
     fn io(&self) -> Io<'_> {
         Io { session: self.cx.session, now: self.cx.now, catalog: self.cx.lookup }
@@ -104,6 +107,9 @@ impl Binder<'_> {
                 });
                 return Ok(Some(Expr::Array { elements: elements.collect::<Result<_>>()?, element, nested }));
             }
+        }
+        if from == DataType::UNKNOWN && to == INTERNAL {
+            return Ok(None);
         }
         if from == DataType::UNKNOWN && to != DataType::UNKNOWN {
             match expr {

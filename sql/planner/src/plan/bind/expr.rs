@@ -37,9 +37,6 @@ impl Binder<'_> {
     fn expr_inner(&mut self, e: &ast::Expr) -> Result<Expr> {
         use ast::Expr as E;
         match e {
-            E::Identifier(ident) if ident.value == "current_schema" && ident.quote_style.is_none() => {
-                self.call_bound("current_schema", Vec::new(), ident.span)
-            }
             _ if super::target::is_default(e) => self.fail(e.span(), SqlState::SYNTAX_ERROR, "DEFAULT is not allowed in this context"),
             E::Identifier(ident) => self.unqualified(ident),
             E::CompoundIdentifier(parts) => match self.qualified(parts) {

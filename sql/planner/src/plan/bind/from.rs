@@ -585,6 +585,7 @@ impl Binder<'_> {
         alias: Option<&ast::TableAlias>,
         to_read: Privileges,
     ) -> Result<(Rel, RelEntry)> {
+        self.may_expand(relation)?;
         if self.view_depth >= MAX_VIEW_DEPTH {
             return Err(SqlError::new(SqlState::STATEMENT_TOO_COMPLEX, format!("views are nested more than {MAX_VIEW_DEPTH} deep")));
         }

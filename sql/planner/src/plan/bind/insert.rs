@@ -399,6 +399,7 @@ impl Binder<'_> {
         }
         let (existing, target) = self.row_entry(relation, alias)?;
         self.are_columns_of(named.place, &existing);
+        let view_guards = self.view_guards(named, &target)?;
         let target = self.entry_as_named(named, &target)?;
         self.add_system_columns(&target, relation, &existing, RowVersion::Matched);
         let excluded = RelEntry { name: "excluded".into(), cols: proposed.cols.clone(), ..target.clone() };
@@ -430,7 +431,7 @@ impl Binder<'_> {
         let assigned: Vec<u32> = assignments.iter().map(|(id, _)| *id).collect();
         self.lock_targets
             .extend(named.relation.table().map(|table| object_locks::Target::updated_with_triggers(&named.relation, table, &assigned)));
-        let predicate = self.conflict_condition(relation, &existing, &assignments, predicate);
+        let predicate = self.conflict_condition(relation, &existing, &assignments, view_guards, predicate);
         self.asked.in_name_of(around);
         let update = ConflictUpdate { assignments, predicate: predicate? };
         Ok((existing, Some(target), Some(OnConflict { arbiters, update: Some(update) })))

@@ -338,26 +338,33 @@ impl<'a> Binder<'a> {
         Ok(Some(Expr::And(condition.map(holds).into_iter().chain(policies).collect())))
     }
 
-    /// What ON CONFLICT DO UPDATE must satisfy, beside its own condition: the row in the way must be one that may be changed, and become one that may be written.
+    /// The condition of ON CONFLICT DO UPDATE, with what policies and views demand.
+    ///
+    /// The statement's own `condition` must not see a hidden row. So the policies for the row in the way come first, then `view_guards`, then
+    /// `condition`, and last the policies for the new row.
     pub(super) fn conflict_condition(
         &mut self,
         relation: &RelationDescriptor,
         existing: &[ColId],
         assignments: &[(u32, Expr)],
-        condition: Option<Expr>,
+        view_guards: Vec<Expr>,
+        mut condition: Option<Expr>,
     ) -> Result<Option<Expr>> {
-        if !self.is_secured(relation)? {
-            return Ok(condition);
+        let mut guards = Vec::new();
+        if self.is_secured(relation)? {
+            let row = row_of(relation, existing);
+            guards.extend(self.changeable(relation, &row, PolicyCommand::Update, Met::InTheWay)?);
+            guards.extend(self.changeable(relation, &row, PolicyCommand::Select, Met::InTheWay)?);
+            if !relation.triggers.may_change_rows(TriggerEvent::Update) {
+                let mark = self.subqueries.len();
+                let after = self.row_after(relation, existing, assignments);
+                let policies = self.refusals(relation, &after, PolicyCommand::Update, true)?;
+                condition = self.secured(condition, policies, assignments, mark)?;
+            }
         }
-        let mark = self.subqueries.len();
-        let row = row_of(relation, existing);
-        let mut policies = self.changeable(relation, &row, PolicyCommand::Update, Met::InTheWay)?;
-        policies.extend(self.changeable(relation, &row, PolicyCommand::Select, Met::InTheWay)?);
-        if !relation.triggers.may_change_rows(TriggerEvent::Update) {
-            let after = self.row_after(relation, existing, assignments);
-            policies.extend(self.refusals(relation, &after, PolicyCommand::Update, true)?);
-        }
-        self.secured(condition, policies, assignments, mark)
+        guards.extend(view_guards);
+        // The optimizer may reorder or fold the operands of AND, but not the branches of CASE.
+        Ok(guards.into_iter().rev().fold(condition, |inner, guard| Some(only_if(guard, inner.unwrap_or_else(|| truth(true))))))
     }
 
     /// The same of a clause of MERGE. `target`: the columns of the row that it is about. `shown`: the statement reads one. `returns`: it has RETURNING.
@@ -430,6 +437,11 @@ pub(super) fn row_of(relation: &RelationDescriptor, columns: &[ColId]) -> Vec<Sc
     let known = relation.table().map_or(&[][..], |table| &table.columns);
     let column = |at: usize| Some(ScopeCol { name: known[at].name.clone(), id: *columns.get(at)? });
     relation.visible_positions().into_iter().filter_map(column).collect()
+}
+
+/// `CASE WHEN guard THEN condition END`
+fn only_if(guard: Expr, condition: Expr) -> Expr {
+    Expr::Case { branches: vec![(guard, condition)], otherwise: None, ty: DataType::BOOL }
 }
 
 /// `allowed OR refuse(…)`: NULL is refused like FALSE.

@@ -32,10 +32,10 @@ use crate::grammar::CloneTree;
 use crate::grammar::ast_extensions::json::JsonForm;
 use crate::grammar::walk;
 use crate::plan::asked::PlaceId;
-use crate::plan::expr::Expr;
+use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::logical::ColId;
-use crate::rights::Privileges;
 use crate::rights::check::columns;
+use crate::rights::{Privileges, policy};
 use crate::types::{DataType, Datum, NO_TYPMOD};
 
 /// What a statement does with a view.
@@ -312,6 +312,7 @@ impl Binder<'_> {
                     return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, format!("cannot change sequence \"{}\"", relation.name)));
                 }
                 RelationKind::View(view) if levels.len() < MAX_VIEW_DEPTH => {
+                    self.may_expand(&relation)?;
                     let (mut level, below, called) = level(self.cx.catalog, &relation, view, access)?;
                     // It is the view that names it.
                     self.view_depth += 1;
@@ -422,6 +423,30 @@ impl Binder<'_> {
         self.view_depth -= 1;
         (self.source, self.scopes, self.ctes) = (source, scopes, ctes);
         bound
+    }
+
+    /// Conditions that hold for a row of the table that all views show, and fail for any other. The innermost view comes first.
+    pub(super) fn view_guards(&mut self, target: &Target, entry: &RelEntry) -> Result<Vec<Expr>> {
+        let views = target.levels.iter().rev().filter(|level| level.condition.is_some());
+        let guard = |(level, (_, shown)): (&Level, (Option<String>, Expr))| {
+            let args = vec![Expr::Const { value: Datum::text(&level.view.name), ty: DataType::TEXT }];
+            Expr::Or(vec![shown, Expr::Call { function: FunctionRef(&policy::REFUSE_HIDDEN), args, ty: DataType::BOOL }])
+        };
+        Ok(views.zip(self.view_conditions(target, entry)?).map(guard).collect())
+    }
+
+    /// `55000` if `restrict_nonsystem_relation_kind` forbids the expansion of a user's view. `pg_dump` sets it.
+    pub(super) fn may_expand(&self, view: &RelationDescriptor) -> Result<()> {
+        let is_restricted = |kinds: &String| kinds.to_ascii_lowercase().contains("view");
+        let is_executed = self.recording.is_none() && !self.options.is_stored;
+        if is_executed
+            && view.id >= FIRST_USER_OID
+            && self.cx.session.settings.get("restrict_nonsystem_relation_kind").is_some_and(is_restricted)
+        {
+            let message = format!("access to non-system view \"{}\" is restricted", view.name);
+            return Err(SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+        }
+        Ok(())
     }
 
     /// The checks that WITH CHECK OPTION adds to those of the table, over a new row.

@@ -7,11 +7,13 @@ use crate::front::{self, Parsed, Statement};
 use crate::rights::check::refused;
 use crate::session::Session;
 
-/// How many relations and types the session's temporary schema has.
-fn temporary_objects(catalog: &CatalogSnapshot) -> usize {
-    let Some(schema) = catalog.temporary().schema() else { return 0 };
+/// How many relations the session's temporary schema has, with composite types, and how many other types.
+fn temporary_objects(catalog: &CatalogSnapshot) -> (usize, usize) {
+    let Some(schema) = catalog.temporary().schema() else { return (0, 0) };
     let relations: std::collections::BTreeSet<_> = catalog.by_name.within(schema.id).collect();
-    relations.len() + catalog.type_names.within(schema.id).count()
+    let types = || catalog.types.values().filter(|ty| ty.schema == schema.id);
+    let composites = types().filter(|ty| ty.ty.is_composite()).count();
+    (relations.len() + composites, types().count() - composites)
 }
 
 impl Session {
@@ -41,9 +43,11 @@ impl Session {
     /// `42501` if a schema change of a restricted operation has added a temporary object.
     pub(in crate::session) fn refuse_temporary_if_restricted(&self, before: &CatalogSnapshot) -> Result<()> {
         let after = self.txn.as_ref().and_then(|txn| txn.changes.as_ref()).map(|changes| changes.snapshot());
-        if self.env.routines.is_restricted && after.is_some_and(|after| temporary_objects(after) > temporary_objects(before)) {
-            return Err(refused("cannot create temporary table within security-restricted operation"));
+        let Some(after) = after.filter(|_| self.env.routines.is_restricted) else { return Ok(()) };
+        match (temporary_objects(before), temporary_objects(after)) {
+            (old, new) if new.0 > old.0 => Err(refused("cannot create temporary table within security-restricted operation")),
+            (old, new) if new.1 > old.1 => Err(refused("cannot create a type in a temporary schema within security-restricted operation")),
+            _ => Ok(()),
         }
-        Ok(())
     }
 }

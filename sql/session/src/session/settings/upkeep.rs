@@ -18,7 +18,7 @@ const OF_SERVER: [&str; 5] = [
 
 /// `55P02` for a setting that is not a session's.
 pub fn refuse_of_server(name: &str) -> Result<()> {
-    match definition(name).filter(|def| OF_SERVER.contains(&def.name) || is_limit(def.name)) {
+    match definition(name).filter(|def| OF_SERVER.contains(&def.name) || def.name.starts_with("cron.") || is_limit(def.name)) {
         Some(def) => Err(SqlError::new(SqlState::CANT_CHANGE_RUNTIME_PARAM, format!("parameter \"{}\" cannot be changed now", def.name))),
         None => Ok(()),
     }

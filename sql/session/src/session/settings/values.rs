@@ -33,7 +33,11 @@ pub(super) fn normalise(def: &Setting, value: &str) -> Result<String> {
         }
     };
     match def.kind {
-        Kind::Text if def.name == "TimeZone" => time_zone(def, value),
+        Kind::Text if matches!(def.name, "TimeZone" | "cron.timezone") => time_zone(def, value),
+        Kind::Text if def.name == "restrict_nonsystem_relation_kind" => {
+            let is_kind = |kind: &String| kind.eq_ignore_ascii_case("view") || kind.eq_ignore_ascii_case("foreign-table");
+            identifier_list(value).filter(|kinds| kinds.iter().all(is_kind)).map(|_| value.to_owned()).ok_or_else(|| invalid(def, value))
+        }
         Kind::Text if def.name == "search_path" => match identifier_list(value) {
             Some(_) => Ok(value.to_owned()),
             None => Err(invalid(def, value).detail("List syntax is invalid.")),

@@ -173,7 +173,7 @@ impl Thresholds {
 }
 
 /// The settings that hold for a database's tables while nobody is connected.
-fn settings_of(catalog: &CatalogSnapshot, database: Oid) -> Settings {
+pub(super) fn settings_of(catalog: &CatalogSnapshot, database: Oid) -> Settings {
     Settings::at_start(&at_login(catalog, ROOT_ROLE_OID, database), &[]).unwrap_or_default()
 }
 

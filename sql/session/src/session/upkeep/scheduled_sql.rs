@@ -8,7 +8,9 @@ use async_trait::async_trait;
 use futures::TryFutureExt;
 use meridian_sql_catalog::pg_cron::{self, JOB_ID_LIMIT};
 use meridian_sql_jobs::{JobKind, JobSpec, Run, Schedule};
+use meridian_storage::Version;
 
+use super::changes::settings_of;
 use super::{TextRows, job_pid, present_catalog};
 use crate::catalog::descriptor::{Oid, ROOT_ROLE_OID};
 use crate::catalog::snapshot::CatalogSnapshot;
@@ -37,6 +39,32 @@ const BOOKKEEPING: [(&str, &str); 6] = [
     ("standard_conforming_strings", "on"),
 ];
 
+/// The settings `cron.*` of one database.
+struct CronSettings {
+    launches_jobs: bool,
+    runs_as_superuser: bool,
+    needs_both_days: bool,
+    records_runs: bool,
+    logs_commands: bool,
+    zone: String,
+}
+
+impl CronSettings {
+    fn of(db: &Database, catalog: &CatalogSnapshot, database: Oid) -> Self {
+        let settings = settings_of(catalog, database);
+        let is_on = |name: &str| settings.get(name).is_ok_and(|value| value == "on");
+        let zone = settings.get("cron.timezone").ok().filter(|_| db.kv.version().allows(Version::CRON_SETTINGS));
+        CronSettings {
+            launches_jobs: is_on("cron.launch_active_jobs"),
+            runs_as_superuser: is_on("cron.enable_superuser_jobs"),
+            needs_both_days: is_on("cron.match_dom_and_dow"),
+            records_runs: is_on("cron.log_run"),
+            logs_commands: is_on("cron.log_statement"),
+            zone: zone.unwrap_or_else(|| "UTC".to_owned()),
+        }
+    }
+}
+
 /// Whether a database has the extension's tables. The owner of `cron.job` can run statements as any role, so it must be a superuser.
 fn has_tables(catalog: &CatalogSnapshot, database: Oid) -> bool {
     let owner = |name: &&str| catalog.role(pg_cron::relation(catalog, database, name)?.owner);
@@ -63,8 +91,12 @@ pub(super) async fn definitions(db: &Arc<Database>, catalog: &CatalogSnapshot) -
     let databases: Vec<Oid> = catalog.databases.keys().copied().filter(|database| has_tables(catalog, *database)).collect();
     let (mut specs, mut is_complete) = (Vec::new(), true);
     for database in databases {
+        let settings = CronSettings::of(db, catalog, database);
+        if !settings.launches_jobs {
+            continue;
+        }
         match query(db, database, SCHEDULER_PID, &sql).await {
-            Ok(rows) => specs.extend(rows.iter().filter_map(|row| spec_of(catalog, database, row))),
+            Ok(rows) => specs.extend(rows.iter().filter_map(|row| spec_of(catalog, database, &settings, row))),
             Err(error) => {
                 tracing::warn!(database, %error, "cron.job cannot be read, so its jobs keep their schedules");
                 let known = db.jobs.list().await?.into_iter().map(|job| job.spec);
@@ -76,12 +108,35 @@ pub(super) async fn definitions(db: &Arc<Database>, catalog: &CatalogSnapshot) -
     Ok((specs, is_complete))
 }
 
-fn spec_of(catalog: &CatalogSnapshot, database: Oid, row: &[String]) -> Option<JobSpec> {
+fn spec_of(catalog: &CatalogSnapshot, database: Oid, settings: &CronSettings, row: &[String]) -> Option<JobSpec> {
     let [id, schedule, user, name] = row else { return None };
     let object = i64::from(database) * JOB_ID_LIMIT + id.parse().ok().filter(|id| (1..JOB_ID_LIMIT).contains(id))?;
-    let role = catalog.role_named(user).map_or(ROOT_ROLE_OID, |role| role.id);
+    let role = catalog.role_named(user);
+    if !settings.runs_as_superuser && role.is_some_and(|role| role.superuser) {
+        return None;
+    }
+    let role = role.map_or(ROOT_ROLE_OID, |role| role.id);
     let description = format!("cron job {id}: {}", redact::shown(name, COMMAND_CHARS_SHOWN));
-    Some(JobSpec::new(JobKind::ScheduledSql, object, (role, database), &description).with_schedule(Schedule::of_pg_cron(schedule).ok()?))
+    let schedule = Schedule::of_pg_cron(schedule, settings.needs_both_days).ok()?.in_zone(&settings.zone);
+    Some(JobSpec::new(JobKind::ScheduledSql, object, (role, database), &description).with_schedule(schedule))
+}
+
+/// The databases whose extension [`pg_cron::is_outdated`].
+pub(super) fn outdated_databases(catalog: &CatalogSnapshot) -> Vec<Oid> {
+    catalog
+        .databases
+        .keys()
+        .copied()
+        .filter(|database| pg_cron::is_outdated(catalog, *database) && has_tables(catalog, *database))
+        .collect()
+}
+
+/// Gives those the functions and the privileges of this release.
+pub(super) async fn update_extension(db: &Arc<Database>, run: &Run) -> Result<()> {
+    for database in outdated_databases(&*present_catalog(db).await?) {
+        query(db, database, job_pid(&run.job), pg_cron::UPDATE).await?;
+    }
+    Ok(())
 }
 
 /// The row of a run in `cron.job_run_details`.
@@ -91,19 +146,21 @@ struct RunRow<'a> {
     job_id: i64,
     /// As SQL.
     start_time: String,
+    settings: CronSettings,
 }
 
 impl<'a> RunRow<'a> {
     fn of(db: &'a Arc<Database>, run: &'a Run) -> Self {
         let start_time = format!("timestamptz '2000-01-01 00:00+00' + interval '{} microseconds'", run.job.started.unwrap_or(0));
-        RunRow { db, run, job_id: run.job.spec.object % JOB_ID_LIMIT, start_time }
+        let settings = CronSettings::of(db, &db.catalog.latest(), run.job.spec.database);
+        RunRow { db, run, job_id: run.job.spec.object % JOB_ID_LIMIT, start_time, settings }
     }
 
     async fn query(&self, sql: &str) -> Result<Vec<Vec<String>>> {
         query(self.db, self.run.job.spec.database, job_pid(&self.run.job), sql).await
     }
 
-    /// Adds the row, if the job is still active. Returns its run id, database, role and command.
+    /// Adds the row, if the job is still active and runs are recorded. Returns its run id, database, role and command.
     async fn insert(&self) -> Result<Option<[String; 4]>> {
         let (RunRow { job_id, start_time, .. }, pid) = (self, job_pid(&self.run.job));
         let sql = format!(
@@ -112,6 +169,8 @@ impl<'a> RunRow<'a> {
              AND NOT EXISTS (SELECT FROM cron.job_run_details WHERE jobid = {job_id} AND start_time = {start_time}) \
              RETURNING runid::text, database, username, command"
         );
+        let unrecorded = || format!("SELECT '0', database, username, command FROM cron.job WHERE jobid = {job_id} AND active");
+        let sql = if self.settings.records_runs { sql } else { unrecorded() };
         Ok(self.query(&sql).await?.pop().and_then(|row| row.try_into().ok()))
     }
 
@@ -137,6 +196,9 @@ impl<'a> RunRow<'a> {
 pub(super) async fn run(db: &Arc<Database>, run: &Run) -> Result<()> {
     let row = RunRow::of(db, run);
     let Some([run_id, database, user, command]) = row.insert().await? else { return Ok(()) };
+    if row.settings.logs_commands {
+        tracing::info!(job = row.job_id, command = %redact::shown(&command, COMMAND_CHARS_SHOWN), "a cron job starts");
+    }
     let parameters =
         [APPLICATION, ("default_transaction_quality_of_service", "background")].map(|(name, value)| (name.into(), value.into()));
     let start = SessionStart { user, database, parameters: parameters.into(), ..SessionStart::default() };

@@ -10,7 +10,7 @@ use meridian_sql_jobs::{JobId, JobKind, JobSpec, Run, encode};
 use meridian_storage::Version;
 use rustc_hash::FxHasher;
 
-use super::{padded_attributes, pin, present_catalog, verify_indexes};
+use super::{padded_attributes, pin, present_catalog, scheduled_sql, verify_indexes};
 use crate::catalog::descriptor::{Oid, ROOT_ROLE_OID};
 use crate::catalog::locality::TableLocality;
 use crate::catalog::snapshot::CatalogSnapshot;
@@ -27,6 +27,11 @@ pub(super) fn definitions(database: &Database, catalog: &CatalogSnapshot) -> Res
         (pinned::SINCE, "pin definitions and verify expression indexes", invalid_indexes(catalog) as u64),
         (large_values::SINCE, "place large values with their rows", 0),
         (Version::LARGE_CLUSTERS, "spread GLOBAL tables over regions", global_tables.finish()),
+        (
+            Version::CRON_SETTINGS,
+            "restrict pg_cron's functions",
+            scheduled_sql::outdated_databases(catalog).into_iter().map(u64::from).sum(),
+        ),
     ];
     let spec = |(version, what, state): (Version, &str, u64)| {
         let spec = JobSpec::new(JobKind::Migration, version.0, (ROOT_ROLE_OID, 0), &format!("version {version}: {what}"));
@@ -39,6 +44,9 @@ pub(super) async fn run(database: &Arc<Database>, run: &Run) -> Result<()> {
     let is_for = |version: Version| run.job.spec.object == i64::from(version.0);
     if is_for(pinned::SINCE) {
         return migrate_to_8(database, run).await;
+    }
+    if is_for(Version::CRON_SETTINGS) {
+        return scheduled_sql::update_extension(database, run).await;
     }
     loop {
         run.cancel_token().check()?;

@@ -5,8 +5,17 @@ use std::cmp::Ordering;
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::binary_io::Cursor;
 
+/// `54000` for a lexeme that is too long.
+pub fn check_lexeme_length(lexeme: &str) -> Result<()> {
+    if lexeme.len() <= LEXEME_BYTES_MAX {
+        return Ok(());
+    }
+    let message = format!("word is too long ({} bytes, max {LEXEME_BYTES_MAX} bytes)", lexeme.len());
+    Err(SqlError::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message))
+}
+
 /// Longest lexeme in bytes.
-const LEXEME_BYTES_MAX: usize = 2046;
+const LEXEME_BYTES_MAX: usize = 2047;
 /// The last place that is told from those after it.
 pub const PLACE_MAX: u16 = 16_383;
 /// Most places that a lexeme keeps.
@@ -154,10 +163,7 @@ impl TsVector {
         let mut rest = text.trim_start();
         while !rest.is_empty() {
             let word = take_word(&mut rest, |_| false).ok_or_else(bad)?;
-            if word.len() > LEXEME_BYTES_MAX {
-                let message = format!("word is too long ({} bytes, max {LEXEME_BYTES_MAX} bytes)", word.len());
-                return Err(SqlError::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message));
-            }
+            check_lexeme_length(&word)?;
             let places = match rest.strip_prefix(':') {
                 Some(after) => {
                     rest = after;

@@ -24,7 +24,7 @@ fn costs(arguments: &[Datum]) -> Result<Costs> {
 /// The cost of turning `source` into `target`. If it is above a `limit` that is not negative, the result may be `limit + 1` instead.
 fn levenshtein(source: &str, target: &str, [insert, delete, substitute]: Costs, limit: i32) -> Result<Datum> {
     let (source_length, target_length) = (source.chars().count(), target.chars().count());
-    let result = |cost: i64| i32::try_from(cost).map(Datum::Int4).map_err(|_| out_of_range("integer"));
+    let result = |cost: i64| i32::try_from(cost).map(Datum::Int4).map_err(|_| out_of_range("levenshtein distance"));
     if source_length == 0 || target_length == 0 {
         return result(source_length as i64 * delete + target_length as i64 * insert);
     }
