@@ -181,3 +181,6 @@ create trigger inserted after insert on transition referencing new table as adde
 create trigger updated after update on transition referencing new table as added execute function keeps();
 merge into transition using (values (1, 10), (2, 20)) s (k, v) on id = k when matched then update set n = v when not matched then insert values (k, v);
 select * from seen order by 1;
+
+-- A multirange type is another way to put a type into the temporary schema. Meridian always refuses it.
+create type half_temporary as range (subtype = int, multirange_type_name = pg_temp.temporary_half);

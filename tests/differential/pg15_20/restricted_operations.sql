@@ -17,7 +17,5 @@ update command set sql = 'create domain pg_temp.made_domain as int';
 refresh materialized view runs;
 update command set sql = 'create type pg_temp.made_range as range (subtype = int)';
 refresh materialized view runs;
-update command set sql = 'create type made_ranges as range (subtype = int, multirange_type_name = pg_temp.made_multirange)';
-refresh materialized view runs;
 update command set sql = 'create domain made_permanent as int';
 refresh materialized view runs;
