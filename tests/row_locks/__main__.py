@@ -4,8 +4,7 @@ import argparse
 import sys
 import time
 from collections import Counter, defaultdict
-from concurrent.futures import ProcessPoolExecutor
-from functools import partial
+from concurrent.futures import ProcessPoolExecutor, as_completed
 
 from combinations.seeds import parse_seeds
 
@@ -76,7 +75,8 @@ def main() -> int:
     totals: Counter[str] = Counter()
     failures = 0
     with ProcessPoolExecutor(arguments.jobs) as pool:
-        for counts, accounts in pool.map(partial(run_scripts, addresses, arguments.shrink_seconds), by_schema.values()):
+        for done in as_completed(pool.submit(run_scripts, addresses, arguments.shrink_seconds, group) for group in by_schema.values()):
+            counts, accounts = done.result()
             totals += counts
             failures += len(accounts)
             for account in accounts:

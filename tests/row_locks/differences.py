@@ -11,9 +11,8 @@ from combinations.session import Answer
 from .generator import MOST_ROWS
 from .script import READ_COMMITTED, REPEATABLE_READ, Control, Key, Script, Statement
 from .server import Outcome, Waiting, error_of, require, succeeded
-from .sessions import Mismatch, Outcomes, Sessions, Transaction
+from .sessions import SERIALIZATION_FAILURE, Mismatch, Outcomes, Sessions, Transaction
 
-SERIALIZATION_FAILURE = "40001"
 LOCK_NOT_AVAILABLE = "55P03"
 FOREIGN_KEY_VIOLATION = "23503"
 UNIQUE_VIOLATION = "23505"
@@ -40,7 +39,8 @@ def depends_on_lock_order(sessions: Sessions, waiting: Statement, statement: Sta
 
 def may_keep_locks(script: Script, transaction: Transaction) -> bool:
     """Whether the transaction may be large. ROLLBACK TO then keeps the locks of spilled rows, so the script commits after it."""
-    return (script.low_thresholds or script.rows == MOST_ROWS) and any(statement.unordered for statement in transaction.statements)
+    has_many_rows = any(statement.unordered or statement.locks_many for statement in transaction.statements)
+    return (script.low_thresholds or script.rows == MOST_ROWS) and has_many_rows
 
 
 def accept(sessions: Sessions, name: str, outcomes: Outcomes) -> str:

@@ -98,7 +98,7 @@ def lock_owner(random: Random, owner: int) -> Statement:
 def lock_owners(random: Random, owner: int) -> Statement:
     condition = random.choice(["true", "true", f"id <> {owner}", "rank = 1"])
     rows = f"select id from owner where {condition} order by id{random.choice(['', '', ' desc'])}{random.choice(['', '', '', ' limit 2'])}"
-    return Statement(f"select count(*), sum(id) from ({rows} {_lock(random)}) s", tables=("owner",))
+    return Statement(f"select count(*), sum(id) from ({rows} {_lock(random)}) s", tables=("owner",), locks_many=True)
 
 
 def read(random: Random, owner: int) -> Statement:

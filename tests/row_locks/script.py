@@ -34,6 +34,10 @@ class Statement:
     new_keys: tuple[Key, ...] = ()
     # The tables in which it may delete or change a unique key.
     frees_keys: tuple[str, ...] = ()
+    # Whether it is a query that may lock every row of a large table.
+    locks_many: bool = False
+    # Whether it moves a row with its children to another region.
+    moves_children: bool = False
     meridian_sql: str | None = None
 
     @property

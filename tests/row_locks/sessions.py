@@ -12,6 +12,7 @@ from .script import REPEATABLE_READ, Control, Script, Statement
 from .server import Outcome, Server, Waiting, error_of, succeeded
 from .transcript import Entry
 
+SERIALIZATION_FAILURE = "40001"
 # Meridian releases locks after it has answered, so a wait that PostgreSQL lacks counts only if it lasts this long.
 RELEASE_SECONDS = 2
 # The first statement at REPEATABLE READ, which gives both servers the same snapshot. Otherwise Meridian could retry a
@@ -117,11 +118,19 @@ class Sessions:
 
     def end(self, name: str, control: Control) -> None:
         """Commits or rolls back. On Meridian, a statement outside a block has done so already."""
-        if self.open.pop(name).autocommit:
+        transaction = self.open.pop(name)
+        if transaction.autocommit:
             self.postgres.run(name, control.value)
-        else:
-            self.note(f"{name} {control.value}")
-            self.run(name, control.value)
+            return
+        actual = self.meridian.run(name, control.value)
+        # A move cannot take along a child that is newer than its snapshot (docs/sql/consistency.md). PostgreSQL moves nothing.
+        may_fail = self.level(name) == REPEATABLE_READ and any(statement.moves_children for statement in transaction.statements)
+        has_failed = may_fail and actual.sqlstate == SERIALIZATION_FAILURE
+        outcomes = Outcomes(self.postgres.run(name, "rollback" if has_failed else control.value), actual)
+        agree = outcomes.postgres == actual
+        self.note(f"{name} {control.value}", None if agree else outcomes)
+        if not (agree or has_failed):
+            raise Mismatch
 
     def abandon(self, name: str) -> None:
         """Cancels the session's statement and rolls its transaction back."""

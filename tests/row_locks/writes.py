@@ -4,7 +4,6 @@ An update of a key always changes its value, because Meridian chooses the lock's
 (docs/sql/consistency.md). No result depends on the order in which a server visits rows.
 """
 
-from dataclasses import replace
 from random import Random
 
 from .queries import NAMED_JOBS, code_key, job_key, owner_key
@@ -127,10 +126,14 @@ def move_owner(random: Random, owner: int, placement: Placement) -> Statement:
         f"select from {table} where {rows} for update; update {table} set {column} = {column} + 1 where {rows}"
         for table, rows, column in moved
     ]
-    move = Statement(
-        "; ".join([*parts, f"update owner set rank = rank where id = {owner}"]), tables=TABLES, unordered=CHILDREN, keys=(owner_key(owner),)
+    return Statement(
+        "; ".join([*parts, f"update owner set rank = rank where id = {owner}"]),
+        tables=TABLES,
+        unordered=CHILDREN,
+        keys=(owner_key(owner),),
+        moves_children=placement.has_region_keys,
+        meridian_sql="; ".join([*parts, f"update owner set crdb_region = '{random.choice(REGIONS)}' where id = {owner}"]),
     )
-    return replace(move, meridian_sql=move.sql.replace("rank = rank where", f"crdb_region = '{random.choice(REGIONS)}' where"))
 
 
 def change_owners(random: Random, owner: int) -> Statement:
