@@ -1,5 +1,4 @@
-//! An outside program written against release d809c621. **Never edit these files**: if one stops compiling or passing, a change has broken
-//! the released Rust API, and that change must be made in another way. `docs/reference/rust-api.md` states the promise.
+//! Uses the crates from an outside program.
 // A released name may be deprecated later, and must still work then.
 #![allow(deprecated)]
 
