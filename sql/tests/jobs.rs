@@ -241,3 +241,35 @@ fn idle_jobs_cause_no_requests() {
         assert!(many < few + 50, "{few} requests beside 2 jobs, and {many} beside 200");
     });
 }
+
+#[test]
+fn only_a_superuser_alters_jobs_and_schedules_them_elsewhere() {
+    simulated(async {
+        let (gateways, mut root) = cluster().await;
+        let mut ann = gateways.client_as(1, "ann", "defaultdb").await;
+        ann.all("select cron.schedule('0 0 * * *', 'select 1')").await;
+        let (alter, elsewhere) =
+            ("select cron.alter_job(1, active := false)", "select cron.schedule_in_database('a', '0 0 * * *', 'select 1', 'defaultdb')");
+        for refused in [alter, elsewhere, "alter system set cron.timezone = 'Asia/Tokyo'"] {
+            assert_eq!(text(&mut ann, refused).await, "42501", "{refused}");
+        }
+        root.all("grant execute on all functions in schema cron to ann").await;
+        ann.all(alter).await;
+        ann.all(elsewhere).await;
+    });
+}
+
+#[test]
+fn a_schedule_is_in_the_zone_of_cron_timezone() {
+    simulated(async {
+        let (_gateways, mut root) = cluster().await;
+        root.all("alter system set cron.timezone = 'Asia/Kolkata'").await;
+        for zone in ["Asia/Kolkata", "UTC"] {
+            let soon = format!("to_char((now() + interval '2 minutes') at time zone '{zone}', 'FMMI FMHH24 * * *')");
+            root.all(&format!("select cron.schedule({soon}, $$insert into log values ('{zone}')$$)")).await;
+        }
+        seconds(240).await;
+        assert_eq!(text(&mut root, "table log").await, "Asia/Kolkata");
+        assert_eq!(text(&mut root, "alter system set cron.timezone = 'Nowhere'").await, "22023");
+    });
+}

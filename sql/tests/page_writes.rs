@@ -6,6 +6,7 @@ use std::time::Duration;
 use meridian_clock::controls::{Mechanism, switch_off_mechanisms};
 
 use crate::client::{Client, Gateways, simulated_with_low};
+use crate::race_script::passes_with_low;
 
 const LOW: &str = "PAGE_WRITE_ROWS,WRITTEN_PAGE_ROWS,BATCH_ROWS,PAGE_BYTES";
 const ROWS: i64 = 200;
@@ -78,4 +79,16 @@ fn pages_count_as_scanned_and_changed_rows() {
         assert_eq!(number(&mut client, "select count(*) from t where n = 0").await, ROWS / 2);
         assert_indexes_are_whole(&mut client).await;
     });
+}
+
+#[test]
+fn a_page_that_changes_a_unique_key_blocks_key_share() {
+    for (assignment, outcome) in [("code = -code", "55P03"), ("n = 1", "190")] {
+        let script = format!(
+            "S: create table t (id int primary key, n int, code int unique); insert into t select g, 0, g from generate_series(1, {ROWS}) g
+            A: begin; update t set {assignment}
+            B: select code from t where id = 190 for key share nowait => {outcome}"
+        );
+        passes_with_low(LOW, &script);
+    }
 }

@@ -135,3 +135,77 @@ fn a_change_of_a_key_waits_for_key_share() {
         ));
     }
 }
+
+#[test]
+fn a_change_of_a_key_does_not_hold_the_row_while_it_waits() {
+    passes(&format!(
+        "{}
+        A: begin; insert into c values ('a')
+        B: update p set k = 'z', n = n + 1 where id = 1 returning n => waits
+        A: delete from c; update p set n = 5 where id = 1
+        A: commit
+        B: ... => 6",
+        family(PARENTS[0])
+    ));
+}
+
+#[test]
+fn a_change_of_a_key_keeps_the_lock_of_an_earlier_statement_while_it_waits() {
+    passes(&format!(
+        "{}
+        A: begin; select from p where id = 1 for key share
+        B: begin; select from p where id = 1 for no key update
+        B: update p set k = 'z' where id = 1 => waits
+        C: select from p where id = 1 for share nowait => 55P03
+        A: commit
+        B: ...",
+        family(PARENTS[0])
+    ));
+}
+
+#[test]
+fn an_upsert_needs_only_the_row_that_it_updates() {
+    let upsert = "insert into p values (1, 'b', 0) on conflict (k) do update set n = 7";
+    passes(&format!(
+        "{}
+        A: begin; {upsert}
+        B: begin; select id from p for update skip locked => 1
+        A: commit
+        A: {upsert} returning id => 2
+        A: insert into p values (1, 'c', 0) on conflict (k) do update set n = 7 => waits
+        B: commit
+        A: ... => 23505",
+        family(PARENTS[0])
+    ));
+}
+
+#[test]
+fn the_locks_of_an_ended_transaction_are_free() {
+    let round = |end: &str| {
+        format!("A: begin; select from p for update; {end}; select count(*) from (select from p for update skip locked) p => 2\n")
+    };
+    passes(&format!("{}\n{}{}", family(PARENTS[0]), round("commit").repeat(20), round("rollback").repeat(20)));
+}
+
+#[test]
+fn a_request_that_does_not_wait_gives_up_only_on_a_holder() {
+    passes(&format!(
+        "{}
+        A: begin; select from p where id = 1 for share
+        C: select from p where id = 1 for update => waits
+        B: select id from p where id = 1 for key share skip locked => 1
+        B: select id from p where id = 1 for share nowait => 1
+        B: select id from p where id = 1 for share => waits",
+        family(PARENTS[0])
+    ));
+}
+
+#[test]
+fn a_wait_is_listed_beside_very_many_locks() {
+    passes(
+        "S: create table t (id int primary key); insert into t select generate_series(1, 20500)
+        A: begin; select count(*) from (select from t for update) t
+        B: select from t where id = 20400 for update => waits
+        E: select sum(cardinality(pg_blocking_pids(pid))) from pg_stat_activity => 1",
+    );
+}

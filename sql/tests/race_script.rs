@@ -9,12 +9,15 @@
 //!   A: ... => 1           the statement that waited ends so
 //!   failover              every range gets a new leaseholder, without its locks
 //!   transfer              every lease is handed over, with its locks
+//!   place                 ranges are split and led as their tables' localities ask
 //! ```
+//!
+//! Session `B` is in the region us-east, `C` in eu-west, and `A` and `S` in ap-south.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::client::{Client, Gateways, simulated};
+use crate::client::{Client, Gateways, simulated, simulated_with_low};
 use meridian_clock::controls::{Mechanism, switch_off_mechanisms};
 use meridian_txn::api::Kv as _;
 use tokio::task::JoinHandle;
@@ -74,6 +77,10 @@ impl Race {
     /// The first step that ends otherwise than the script says.
     async fn play(&mut self, script: &str) -> Result<(), String> {
         for line in script.lines().map(str::trim).filter(|line| !line.is_empty()) {
+            if line == "place" {
+                crate::regions::place(&self.gateways).await;
+                continue;
+            }
             let Some((session, step)) = line.split_once(": ") else {
                 assert!(line == "failover" || line == "transfer", "{line}");
                 self.move_leases(line == "transfer").await;
@@ -95,8 +102,16 @@ impl Race {
 }
 
 pub fn passes(script: &str) {
+    passes_with_low("", script);
+}
+
+/// The same with the low values of these thresholds.
+pub fn passes_with_low(thresholds: &'static str, script: &str) {
     let script = script.to_owned();
-    simulated(async move { Race::start().await.play(&script).await.unwrap_or_else(|step| panic!("{step}\nin {script}")) });
+    simulated_with_low(
+        thresholds,
+        async move { Race::start().await.play(&script).await.unwrap_or_else(|step| panic!("{step}\nin {script}")) },
+    );
 }
 
 /// Each simulated run has a thread of its own, and the switch ends with that thread.

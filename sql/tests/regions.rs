@@ -29,7 +29,7 @@ async fn wishes(gateways: &Gateways) -> Vec<(Vec<u8>, SpanConfig)> {
     rows.iter().map(|(key, wishes)| (key[before..].to_vec(), SpanConfig::from_stored(wishes).expect("wishes"))).collect()
 }
 
-async fn place(gateways: &Gateways) {
+pub async fn place(gateways: &Gateways) {
     let (wishes, kv) = (wishes(gateways).await, &gateways.nodes[0]);
     for (start, wished) in &wishes {
         for border in [start, &wished.end] {

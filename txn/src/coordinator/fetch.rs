@@ -229,8 +229,9 @@ impl Txn {
         if let Some(lock) = get.lock {
             self.before_local_lock(&state, &get.key, lock.strength);
         }
-        // A request that skips a held lock does not queue for it.
-        let point = PointGet { key: get.key.clone(), lock: get.lock.map(|lock| Locking { wait: LockWait::SkipLocked, ..lock }) };
+        // With no time to wait, the request neither joins the queue nor passes it.
+        let wait = LockWait::Block(Some(std::time::Duration::ZERO));
+        let point = PointGet { key: get.key.clone(), lock: get.lock.map(|lock| Locking { wait, ..lock }) };
         let reply = self.gateway.router.leaseholders().point_without_waiting(&state, &self.header(), &point)?;
         if reply.skipped || self.strict() && reply.version.is_some_and(|(ts, _)| ts > self.read_ts) {
             return None;

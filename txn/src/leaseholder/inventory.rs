@@ -21,22 +21,26 @@ const SWEEP_EVERY: Duration = Duration::from_secs(3);
 const SILENT_AFTER: Duration = Duration::from_secs(8);
 
 impl Leaseholders {
-    /// Locks held and waited for; whose sessions they are is for the caller to find out.
+    /// Locks held and waited for. The limit leaves out held ones first. Whose sessions they are is for the caller to find out.
     pub(crate) fn inventory(&self) -> Vec<LockInfo> {
-        let mut all = Vec::new();
+        let (mut all, mut held) = (Vec::new(), Vec::new());
         for state in self.all() {
-            let room = LOCKS_SHOWN_MAX - all.len();
-            all.extend(state.lock().locks.list().take(room).map(|(key, attempt, strength, waits)| LockInfo {
-                key: key.clone(),
-                name: lock_name(key).map(<[u8]>::to_vec),
-                attempt,
-                node: attempt::coordinator(attempt),
-                session: SessionId::NONE,
-                strength,
-                granted: waits.is_none(),
-                waits_for: waits.unwrap_or_default(),
-                blocked_by: Vec::new(),
-            }));
+            for (key, attempt, strength, waits) in state.lock().locks.list() {
+                let list = if waits.is_some() { &mut all } else { &mut held };
+                if list.len() < LOCKS_SHOWN_MAX {
+                    list.push(LockInfo {
+                        key: key.clone(),
+                        name: lock_name(key).map(<[u8]>::to_vec),
+                        attempt,
+                        node: attempt::coordinator(attempt),
+                        session: SessionId::NONE,
+                        strength,
+                        granted: waits.is_none(),
+                        waits_for: waits.unwrap_or_default(),
+                        blocked_by: Vec::new(),
+                    });
+                }
+            }
             for (key, attempt) in state.waits_for_intents() {
                 let Ok(Some(intent)) = mvcc::intent(self.reader(), &key) else { continue };
                 if all.len() < LOCKS_SHOWN_MAX && attempt != NOBODY {
@@ -54,7 +58,9 @@ impl Leaseholders {
                 }
             }
         }
-        all
+        held.truncate(LOCKS_SHOWN_MAX - all.len());
+        held.append(&mut all);
+        held
     }
 
     /// Frees the locks of attempts that their nodes know nothing of any more, again and again.

@@ -10,7 +10,7 @@
 //!   Update           ✗        ✗         ✗         ✗
 //! ```
 //! First come, first served: a request waits behind an earlier waiter that it conflicts with, even if the holders would let it pass. Only a holder that
-//! asks for more overtakes. It would otherwise wait for those who wait for it.
+//! asks for more overtakes. It would otherwise wait for those who wait for it. `NOWAIT` and `SKIP LOCKED` give up only on a holder.
 //!
 //! Locks live in memory and can be lost. The locked row is checked where it is written (C4) or at the commit (C3). Where a lock protects more than its row,
 //! the commit also checks that the lock was never lost (R1, `lock_checks`).
@@ -321,6 +321,17 @@ impl LockTable {
                 Acquired::Queued(Queued { id: self.next, granted })
             }
         }
+    }
+
+    /// Takes a lock that the holders allow, whoever waits.
+    pub fn acquire_past_waiters(&mut self, key: &Key, attempt: AttemptId, strength: LockStrength) -> Acquired {
+        let acquired = self.acquire(key, attempt, strength, false);
+        let Acquired::Conflict = acquired else { return acquired };
+        let Some(entry) = self.entries.get_mut(key).filter(|entry| !entry.blocked_by_holder(attempt, strength)) else { return acquired };
+        if entry.add(attempt, strength, self.epoch) {
+            self.held.entry(attempt).or_default().push(key.clone());
+        }
+        Acquired::Granted
     }
 
     /// Takes the lock of a key that nobody holds or waits for, in one search: most rows of a long scan need no more. What was read under the lock is remembered

@@ -651,7 +651,11 @@ fn changed(key: &Key, columns: &Columns, other: Option<AttemptId>) -> Blocked {
 
 /// Takes a row lock. `false`: skipped.
 pub(super) fn take_lock(inner: &mut Inner, key: &Key, attempt: AttemptId, lock: Locking) -> Result<bool, Blocked> {
-    match inner.locks.acquire(key, attempt, lock.strength, matches!(lock.wait, LockWait::Block(_))) {
+    let acquired = match lock.wait {
+        LockWait::Block(limit) => inner.locks.acquire(key, attempt, lock.strength, limit != Some(std::time::Duration::ZERO)),
+        LockWait::NoWait | LockWait::SkipLocked => inner.locks.acquire_past_waiters(key, attempt, lock.strength),
+    };
+    match acquired {
         Acquired::Granted => Ok(true),
         Acquired::Queued(queued) => Err(Blocked::Lock { key: key.clone(), queued, wait: lock.wait }),
         Acquired::Conflict if lock.wait == LockWait::SkipLocked => Ok(false),

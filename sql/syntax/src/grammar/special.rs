@@ -50,7 +50,7 @@ impl Parser<'_> {
             let span = self.span();
             let value = self.string()?;
             // Stored text prints the field. No unit has a quote in its name, so the replacement changes only an error message.
-            let is_word = !value.is_empty() && value.bytes().all(|b| b.is_ascii_alphabetic() || b == b'_');
+            let is_word = !value.is_empty() && value.bytes().all(|b| b.is_ascii_lowercase() || b == b'_');
             Ident { value: value.replace(['\'', '\\'], "\""), quote_style: (!is_word).then_some('\''), span }
         } else {
             self.label()?

@@ -9,7 +9,7 @@ use crate::catalog::descriptor::RelationDescriptor;
 use crate::catalog::pinned::{Definition, definitions};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::types::references::named_types;
-use crate::ddl::DdlRun;
+use crate::ddl::{DdlRun, Job};
 use crate::error::Result;
 use crate::rights::check::columns;
 use crate::types::DataType;
@@ -22,7 +22,7 @@ enum Place {
 }
 
 /// The users' types in a relation's columns and definitions.
-fn used_types(relation: &RelationDescriptor) -> BTreeSet<(Place, u32)> {
+fn used_types(relation: &RelationDescriptor) -> Vec<(Place, u32)> {
     let mut used: Vec<(Place, DataType)> = columns(relation).iter().filter(|c| !c.hidden).map(|c| (Place::Column, c.ty)).collect();
     for (definition, text) in definitions(relation) {
         used.extend(named_types(&text).map(|ty| (Place::Expression, ty)));
@@ -50,13 +50,17 @@ impl DdlRun<'_> {
         let present = self.changes.changed_relations().filter_map(|changed| self.catalog().relations.get(&changed.id));
         let changed =
             present.filter(|relation| relation.database == self.database && before.relations.get(&relation.id) != Some(*relation));
-        let (mut added, mut known) = (BTreeSet::new(), BTreeSet::new());
+        let (mut added, mut known) = (Vec::new(), BTreeSet::new());
         for relation in changed {
             added.extend(used_types(relation));
-            let sources =
-                [relation.id].into_iter().chain(relation.parents.iter().copied()).chain(relation.partition.iter().map(|of| of.table));
+            let rewritten = self.jobs.iter().filter_map(|job| match job {
+                Job::Adopt { table, scratch } if *scratch == relation.id => Some(*table),
+                _ => None,
+            });
+            let above = relation.parents.iter().copied().chain(relation.partition.iter().map(|of| of.table));
+            let sources = [relation.id].into_iter().chain(rewritten).chain(above);
             known.extend(sources.filter_map(|id| before.relations.get(&id)).flat_map(|source| used_types(source)));
         }
-        added.difference(&known).try_for_each(|(_, ty)| self.may_use(DataType(*ty)))
+        added.iter().filter(|used| !known.contains(used)).try_for_each(|(_, ty)| self.may_use(DataType(*ty)))
     }
 }

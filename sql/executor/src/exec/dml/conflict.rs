@@ -5,6 +5,7 @@ use meridian_storage::row::has_references;
 use meridian_txn::api::LockStrength;
 use rustc_hash::{FxHashMap, FxHashSet};
 
+use super::checks::check_constraints;
 use super::key_locks::{KeyLocks, StoredRows};
 use super::merge::fill;
 use super::writer::{Entry, TableWriter, UniqueKeys};
@@ -12,7 +13,7 @@ use crate::catalog::descriptor::IndexDescriptor;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::fk::regional::is_untouched;
-use crate::exec::fk::regional_conflicts::{Search, propose_where_found};
+use crate::exec::fk::regional_conflicts::{Found, Search, propose_where_found};
 use crate::exec::large_values::PAGE_BYTES;
 use crate::exec::{fk, subquery};
 use crate::plan::node::{ConflictUpdate, Insert, OnConflict};
@@ -43,6 +44,16 @@ pub(super) enum Met<'a> {
     Update(&'a ConflictUpdate, Vec<Datum>),
 }
 
+/// Whether an upsert looks for conflicts before it locks the parents that give its rows their regions. It does not if each arbiter has the columns
+/// of the region key: the parent then confines the search to one region.
+pub(super) fn searches_before_placing(insert: &Insert) -> Result<bool> {
+    let (Some(conflict), Some((_, key))) = (&insert.conflict, insert.table.region_key()) else { return Ok(false) };
+    let table = table_of(&insert.table)?;
+    let is_arbiter = |index: &&IndexDescriptor| index.unique && (conflict.arbiters.is_empty() || conflict.arbiters.contains(&index.id));
+    let has_parent = |index: &IndexDescriptor| key.columns.iter().all(|id| index.keys.iter().any(|part| part.column == *id));
+    Ok(table.primary_key().into_iter().chain(&table.indexes).filter(is_arbiter).any(|index| !has_parent(index)))
+}
+
 /// `21000`
 pub(super) fn affected_twice() -> SqlError {
     SqlError::new(SqlState::CARDINALITY_VIOLATION, "ON CONFLICT DO UPDATE command cannot affect row a second time")
@@ -66,21 +77,24 @@ impl<'a> Upsert<'a> {
         Err(error.of_relation(&cx.catalog, &self.insert.table).constraint(&index.name))
     }
 
-    /// Finds and locks the rows that are in the way of `rows`.
-    pub async fn lock(&self, rows: &mut [Vec<Datum>], cx: &mut ExecContext<'_>) -> Result<Locked> {
+    /// Finds and locks the rows that are in the way of `rows`. `is_placed`: they have their parents' regions, if the table has a region key.
+    pub async fn lock(&self, rows: &mut [Vec<Datum>], is_placed: bool, cx: &mut ExecContext<'_>) -> Result<Locked> {
         self.must_be_immediate(cx)?;
         if self.insert.table.by_row().is_some() {
-            return Box::pin(self.lock_in_any_region(rows, cx)).await;
+            return Box::pin(self.lock_in_any_region(rows, is_placed, cx)).await;
         }
         self.lock_keys(rows, &mut Vec::new(), cx).await
     }
 
-    async fn lock_in_any_region(&self, rows: &mut [Vec<Datum>], cx: &mut ExecContext<'_>) -> Result<Locked> {
+    async fn lock_in_any_region(&self, rows: &mut [Vec<Datum>], is_placed: bool, cx: &mut ExecContext<'_>) -> Result<Locked> {
         let (table, mut search) = (&self.insert.table, Search::First);
         loop {
             let mut found = propose_where_found(table, &self.conflict.arbiters, &self.insert.checks, rows, search, cx).await?;
             if self.conflict.update.is_none() {
                 cx.txn.unlock(&std::mem::take(&mut found.locks)).await;
+            }
+            if !is_placed {
+                self.place_new_rows(rows, &found, cx).await?;
             }
             let locked = self.lock_keys(rows, &mut found.locks, cx).await?;
             // Unless the statement has removed it itself, such a row may be in another region now.
@@ -94,6 +108,15 @@ impl<'a> Upsert<'a> {
             search = Search::Again;
             cx.cancel.go_on().await?;
         }
+    }
+
+    /// Gives the rows without a conflict the regions of their parents. The parents of the others stay unlocked.
+    async fn place_new_rows(&self, rows: &mut [Vec<Datum>], found: &Found, cx: &mut ExecContext<'_>) -> Result<()> {
+        let (table, checks) = (&self.insert.table, &self.insert.checks);
+        let new = rows.iter_mut().enumerate().filter(|(at, _)| !found.rows.contains(at));
+        fk::region_key::place(table, new.map(|(_, row)| (None, &mut row[..])).collect(), cx).await?;
+        let mut new = rows.iter_mut().enumerate().filter(|(at, _)| !found.rows.contains(at));
+        new.try_for_each(|(_, row)| check_constraints(table, checks, row, cx))
     }
 
     /// Reads the keys of all rows in one round, and the rows behind conflicting secondary entries in another.

@@ -11,7 +11,7 @@ use rustc_hash::FxHashSet;
 
 use super::changed_keys::ChangedKeys;
 use super::checks::{ask_queries, check_constraints, check_views, has_view_checks, must_stay_in_partition};
-use super::conflict::{Met, Upsert, affected_twice};
+use super::conflict::{Met, Upsert, affected_twice, searches_before_placing};
 use super::key_locks::KeyLocks;
 use super::row_by_row::RowByRow;
 use super::writer::{Entry, TableWriter, UniqueKeys};
@@ -176,7 +176,9 @@ impl Operator for InsertOperator {
             return Ok(Some(RowBatch::new(0)));
         }
         let mut rows = full_rows(&state.ordinals, insert, &batch)?;
-        fk::region_key::place_new(&insert.table, &mut rows, cx).await?;
+        if !searches_before_placing(insert)? {
+            fk::region_key::place_new(&insert.table, &mut rows, cx).await?;
+        }
         rows.iter_mut().try_for_each(|row| check_constraints(&insert.table, &insert.checks, row, cx))?;
         let written = match &insert.conflict {
             None if state.blind => state.insert_blind(insert, rows, cx)?,
@@ -231,7 +233,9 @@ pub(in crate::exec) async fn insert_row(
 ) -> Result<Option<Vec<Datum>>> {
     let mut row = vec![Datum::Null; writer.reader.width];
     ordinals.iter().zip(source).for_each(|(ordinal, value)| row[*ordinal] = value);
-    fk::region_key::place_one(&insert.table, (None, &mut row), cx).await?;
+    if !searches_before_placing(insert)? {
+        fk::region_key::place_one(&insert.table, (None, &mut row), cx).await?;
+    }
     check_constraints(&insert.table, &insert.checks, &mut row, cx)?;
     if let Some(conflict) = &insert.conflict {
         let (written, _) = Box::pin(insert_or((writer, &mut ChangedKeys::default()), insert, conflict, vec![row], cx)).await?;
@@ -369,7 +373,7 @@ async fn insert_or(
     cx: &mut ExecContext<'_>,
 ) -> Result<(RowBatch, usize)> {
     let upsert = Upsert { writer, insert, conflict };
-    let mut locked = upsert.lock(&mut rows, cx).await?;
+    let mut locked = upsert.lock(&mut rows, !searches_before_placing(insert)?, cx).await?;
     touched.load(writer, locked.existing.values().map(Vec::as_slice), cx).await?;
     let width = writer.reader.width;
     let mut written = RowBatch::new(if returns_update_flag(insert) { 2 * width + 1 } else { width });

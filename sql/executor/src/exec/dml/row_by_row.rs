@@ -279,7 +279,7 @@ impl Running {
             return Ok(false);
         }
         let upsert = Upsert { writer: &table, insert, conflict };
-        let mut locked = upsert.lock(std::slice::from_mut(row), cx).await?;
+        let mut locked = upsert.lock(std::slice::from_mut(row), true, cx).await?;
         let entries = locked.entries.pop().unwrap_or_default();
         let (update, old) = match upsert.met(row, &entries, &mut locked, cx).await? {
             Met::Nothing => {

@@ -217,6 +217,8 @@ async fn lock_in_all_regions(keys: Vec<Bytes>, rows: usize, lock: Locking, cx: &
     }
     new.retain(|key| cx.txn.lock_strength(key).is_some());
     cx.txn.unlock(&new).await;
+    // The locks are the proof. The lookup's plain reads only choose the key to wait for.
+    cx.txn.insist(false);
     Lookup { columns: &Columns::Existence, lock, rows }.lock(keys, &mut Vec::new(), cx).await
 }
 

@@ -29,6 +29,8 @@ pub(in crate::exec) enum Search {
 pub(in crate::exec) struct Found {
     /// Their entries in the arbiters.
     pub entries: Vec<Bytes>,
+    /// The positions of the proposed rows that have such a row.
+    pub rows: FxHashSet<usize>,
     /// The locks that the search has taken for their keys. No proof depends on them.
     pub locks: Vec<Bytes>,
     /// The position of each row that is now proposed elsewhere, with the number and the name of its first region.
@@ -53,6 +55,8 @@ fn region_ordinal(relation: &RelationDescriptor) -> Result<Option<usize>> {
 
 /// The key of one proposed row in one arbiter.
 struct ArbiterKey {
+    /// The position of the row.
+    of: usize,
     /// In the row's own region.
     entry: Bytes,
     /// In all regions.
@@ -73,13 +77,18 @@ pub(in crate::exec) async fn propose_where_found(
     let mut found = Found::default();
     if search == Search::First {
         let mut at_home = read(&keys.iter().map(|key| key.entry.clone()).collect::<Vec<_>>(), cx).await?.into_iter();
-        found.entries.extend(keys.extract_if(.., |_| matches!(at_home.next(), Some(Got::Value(Some(_))))).map(|key| key.entry));
+        for key in keys.extract_if(.., |_| matches!(at_home.next(), Some(Got::Value(Some(_))))) {
+            found.rows.insert(key.of);
+            found.entries.push(key.entry);
+        }
     }
     let key_count = keys.len();
     let elsewhere: usize = keys.iter().map(|key| key.probes.len().saturating_sub(1)).sum();
     let lock = if search == Search::First { proof(elsewhere, cx) } else { Some(key_lock(cx)) };
     // With its own key among them, every writer of a key asks for the same locks, in the same order.
-    let asked = |key: ArbiterKey| key.probes.into_iter().filter(move |probe| lock.is_some() || probe.entry != key.entry);
+    // A row with a region key may still leave its own region.
+    let asks_all = lock.is_some() || relation.region_key().is_some();
+    let asked = |key: ArbiterKey| key.probes.into_iter().filter(move |probe| asks_all || probe.entry != key.entry);
     let mut probes: Vec<Probe> = keys.into_iter().flat_map(asked).collect();
     let of_arbiters = probes.len();
     // A row that is inserted needs its other keys checked too, so they share the trip. Locks on them would be in the way if it is not.
@@ -104,6 +113,7 @@ pub(in crate::exec) async fn propose_where_found(
     let is_needless = |(of, key): &(usize, &Bytes)| conflicting.contains(of) && cx.txn.lock_strength(key).is_some();
     found.locks = unlocked.into_iter().filter(is_needless).map(|(_, key)| key.clone()).collect();
     let is_proven_absent = |probe: &Probe| !there.contains(&probe.entry) && (lock.is_none() || !conflicting.contains(&probe.of));
+    found.rows.extend(&conflicting);
     cx.state.checks.known.absent.extend(probes.into_iter().filter(is_proven_absent).map(|probe| probe.entry));
     Ok(found)
 }
@@ -127,7 +137,7 @@ fn unique_keys(
                 continue;
             }
             if arbiters.is_empty() || arbiters.contains(&index.id) {
-                keys.push(ArbiterKey { entry: spread.layout.key_of_values(&values)?, probes: spread.probes(at, &values)? });
+                keys.push(ArbiterKey { of: at, entry: spread.layout.key_of_values(&values)?, probes: spread.probes(at, &values)? });
             } else {
                 others.extend(spread.elsewhere(at, &values)?);
             }

@@ -310,7 +310,8 @@ fn unlock(plan: &mut Plan) {
 fn locks_exactly(scan: &Scan) -> bool {
     match &scan.filter {
         None => true,
-        Some(filter) => !scan.fetch_primary && super::group::pushable(filter),
+        // A lookup that may go on in other regions sends no condition along.
+        Some(filter) => !scan.fetch_primary && super::group::pushable(filter) && !scan.ranges.iter().any(|range| range.elsewhere),
     }
 }
 

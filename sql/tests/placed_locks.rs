@@ -1,0 +1,164 @@
+//! Row locks, upserts and sequences behave as in PostgreSQL, whatever the placement of their tables.
+
+use crate::race_script::{passes, passes_with_low};
+
+const REGIONS: &str = r#"S: alter database defaultdb primary region "us-east"; alter database defaultdb add region "eu-west"; alter database defaultdb add region "ap-south""#;
+
+/// `GLOBAL` products, and order lines in every region.
+fn catalog(products: u32) -> String {
+    format!(
+        "{REGIONS}
+        S: create table product (id int primary key, sku int unique, stock int) locality global
+        S: create table line (id uuid primary key default gen_random_uuid(), product int references product) locality regional by row
+        S: insert into product select g, g, 9 from generate_series(1, {products}) g
+        place"
+    )
+}
+
+#[test]
+fn an_open_child_holds_only_its_own_global_parent() {
+    for (thresholds, products) in [("", 20), ("GLOBAL_PARENT_LOCKS", 20), ("", 1000)] {
+        let (catalog, others) = (catalog(products), products - 1);
+        let script = format!(
+            "{catalog}
+            C: begin; insert into line (product) values (1)
+            A: select count(*) from (select from product for update skip locked) p => {others}
+            A: select count(*) from (select from product where id > 1 for update nowait) p => {others}
+            A: select id from product order by id limit 1 for update skip locked => 2
+            A: select from product for update nowait => 55P03
+            A: delete from product => waits
+            C: commit
+            A: ... => 23503"
+        );
+        passes_with_low(thresholds, &script);
+    }
+}
+
+#[test]
+fn a_child_updates_its_global_parent_while_another_waits_for_it() {
+    for waiter in ["select stock from product where id = 1 for update", "update product set sku = 0 where id = 1 returning stock"] {
+        passes(&format!(
+            "{}
+            C: begin; insert into line (product) values (1)
+            A: begin
+            A: {waiter} => waits
+            C: update product set stock = stock - 1 where id = 1
+            C: commit
+            A: ... => 8
+            A: commit",
+            catalog(3)
+        ));
+    }
+}
+
+#[test]
+fn a_parent_with_global_reads_keeps_no_orphans_after_a_failover() {
+    let setup = format!(
+        "{REGIONS}
+        S: create table p (id int primary key); create table c (p int references p); insert into p values (1)
+        S: alter table p configure zone using global_reads = true
+        place"
+    );
+    passes(&format!(
+        "{setup}
+        A: begin; insert into c values (1)
+        failover
+        B: delete from p
+        A: commit => 40001
+        S: select count(*) from c => 0"
+    ));
+    passes(&format!(
+        "{setup}
+        A: begin; insert into c values (1)
+        B: delete from p => waits
+        A: commit
+        B: ... => 23503"
+    ));
+}
+
+fn tenants() -> String {
+    format!(
+        "{REGIONS}
+        S: create table tenant (id serial primary key, slug text unique, n int) with (regional_sequences = on) locality regional by row
+        place
+        C: insert into tenant values (1, 'eu', 0)
+        S: select setval('tenant_id_seq', 10)"
+    )
+}
+
+#[test]
+fn the_second_of_two_upserts_from_other_regions_waits_and_updates() {
+    let add_one = "do update set n = tenant.n + 1 returning n";
+    let by_slug = (0..4).map(|n| format!("(slug, n) values ('k{n}', 1) on conflict (slug) {add_one}"));
+    let by_id = (100..103).map(|id| format!("(id, n) values ({id}, 1) on conflict (id) {add_one}"));
+    let race = |upsert: String| {
+        format!(
+            "C: begin; insert into tenant {upsert} => 1
+            A: begin; insert into tenant {upsert} => waits
+            C: commit
+            A: ... => 2
+            A: commit\n"
+        )
+    };
+    passes(&format!("{}\n{}", tenants(), by_slug.chain(by_id).map(race).collect::<String>()));
+}
+
+#[test]
+fn an_upsert_finds_a_row_that_moves_to_another_region() {
+    for (key, values) in [("slug", "9, 'eu'"), ("id", "1, 'x'")] {
+        passes(&format!(
+            "{}
+            B: begin; update tenant set crdb_region = 'ap-south' where id = 1
+            C: begin; insert into tenant values ({values}, 0) on conflict ({key}) do update set n = 5 => waits
+            B: commit
+            C: ...
+            C: commit
+            S: select id, n, crdb_region from tenant => 1 5 ap-south",
+            tenants()
+        ));
+    }
+}
+
+#[test]
+fn a_reserved_block_rewinds_no_other_region() {
+    passes(&format!(
+        "{}
+        C: insert into tenant (n) select generate_series(1, 100)
+        A: select setval('tenant_id_seq', nextval('tenant_id_seq') + 10)
+        C: insert into tenant (n) values (1)",
+        tenants()
+    ));
+}
+
+#[test]
+fn an_update_by_key_locks_no_row_that_fails_its_condition() {
+    for session in ['A', 'C'] {
+        passes(&format!(
+            "{}
+            {session}: begin; update tenant set n = 1 where id = 1 and n = 5
+            B: begin; select id from tenant where id = 1 for update skip locked => 1
+            {session}: update tenant set n = 1 where id = 1 and n = 5",
+            tenants()
+        ));
+    }
+}
+
+#[test]
+fn an_upsert_locks_the_parent_only_of_a_row_that_it_inserts() {
+    let upsert = |id: u32| format!("insert into sale values ({id}, 2, 0) on conflict (id) do update set n = 7 returning n, crdb_region");
+    passes(&format!(
+        "{}
+        S: create table sale (id int primary key, tenant int references tenant, n int) with (region_from = sale_tenant_fkey) locality regional by row
+        place
+        B: insert into tenant values (2, 'us', 0); insert into sale values (1, 1, 0)
+        B: begin; select from tenant where id = 2 for update
+        A: begin; {} => 7 eu-west
+        A: {} => waits
+        B: commit
+        A: ... => 0 us-east
+        A: commit",
+        tenants(),
+        upsert(1),
+        upsert(2)
+    ));
+}
