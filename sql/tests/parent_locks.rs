@@ -209,3 +209,23 @@ fn a_wait_is_listed_beside_very_many_locks() {
         E: select sum(cardinality(pg_blocking_pids(pid))) from pg_stat_activity => 1",
     );
 }
+
+#[test]
+fn an_action_for_many_parents_locks_only_their_children() {
+    let setup = "S: create table p (id int primary key); create table c (id int primary key, p int references p on delete cascade)
+        S: insert into p select generate_series(1, 100); insert into c select id, id from p";
+    passes(&format!(
+        "{setup}
+        B: begin; select from c where id = 100 for update
+        A: begin; delete from p where id < 99
+        C: select id from c for update skip locked => 99"
+    ));
+    passes(&format!(
+        "{setup}
+        B: begin; update c set id = -id where id = 50
+        A: delete from p where id < 99 => waits
+        B: commit
+        A: ...
+        S: select id from c => 99 100"
+    ));
+}

@@ -162,3 +162,39 @@ fn an_upsert_locks_the_parent_only_of_a_row_that_it_inserts() {
         upsert(2)
     ));
 }
+
+#[test]
+fn rows_of_one_upsert_conflict_across_regions() {
+    let rows = "insert into tenant (id, n, crdb_region) values (7, 1, 'us-east'), (7, 2, 'eu-west') on conflict (id)";
+    passes(&format!(
+        "{}
+        A: {rows} do update set n = 3 => 21000
+        A: {rows} do nothing returning n, crdb_region => 1 us-east",
+        tenants()
+    ));
+}
+
+#[test]
+fn an_upsert_by_a_key_with_the_parent_leaves_that_parent_alone() {
+    let upsert = |k: u32| {
+        format!(
+            "insert into sale (tenant, k, n) values (1, {k}, 0) on conflict (tenant, k) do update set n = sale.n + 1 returning n, crdb_region"
+        )
+    };
+    passes(&format!(
+        "{}
+        S: create table sale (tenant int references tenant, k int, n int, unique (tenant, k)) with (region_from = sale_tenant_fkey) locality regional by row
+        place
+        B: {one} => 0 eu-west
+        B: begin; select from tenant for update
+        C: {one} => 1 eu-west
+        A: begin; {one} => 2 eu-west
+        A: {} => waits
+        B: commit
+        A: ... => 0 eu-west
+        A: commit",
+        tenants(),
+        upsert(2),
+        one = upsert(1)
+    ));
+}

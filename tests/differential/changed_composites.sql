@@ -139,3 +139,11 @@ discard temp;
 insert into brief_values values ('(1)');
 select v, count(*) from brief_values group by 1;
 select * from brief_key;
+-- The rest of a key is read behind a column whose domain is gone.
+create domain leading_part as int;
+create domain above_it as leading_part;
+create table led (a above_it, b leading_part[], c int, v text, primary key (a, b, c)) partition by range (c);
+create table led_rows partition of led default;
+insert into led values (1, '{2}', 3, 'x');
+drop domain leading_part cascade;
+select * from led_rows;

@@ -132,6 +132,18 @@ def _parent_with_other_change(sessions: Sessions, name: str, outcomes: Outcomes)
     return True
 
 
+def _key_share_of_updated_row(sessions: Sessions, name: str, outcomes: Outcomes) -> bool:
+    """At REPEATABLE READ, FOR KEY SHARE fails after any update of the row. PostgreSQL must fail too if it asks for FOR SHARE."""
+    query = sessions.open[name].statements[-1].sql
+    has_failed_alone = error_of(outcomes.meridian) == SERIALIZATION_FAILURE and not _has_failed(outcomes.postgres)
+    if not (sessions.level(name) == REPEATABLE_READ and has_failed_alone and "for key share" in query and isinstance(outcomes.postgres, Answer)):
+        return False
+    sessions.end_others(name, Control.ROLLBACK)
+    _verify(error_of(sessions.postgres.run(name, query.replace("for key share", "for share"))) == SERIALIZATION_FAILURE)
+    sessions.abandon(name)
+    return True
+
+
 def _statement_run_again(sessions: Sessions, name: str, outcomes: Outcomes) -> bool:
     """At READ COMMITTED, a statement that has waited ran again with a new snapshot. PostgreSQL must answer alike if it does so too."""
     if not (sessions.level(name) == READ_COMMITTED and sessions.open[name].has_waited):
@@ -151,6 +163,7 @@ RULES: dict[str, Callable[[Sessions, str, Outcomes], bool]] = {
     "fair queue": _fair_queue,
     "parent with another change": _parent_with_other_change,
     "failure at the commit": _failure_at_commit,
+    "key share of an updated row": _key_share_of_updated_row,
     "statement run again": _statement_run_again,
 }
 

@@ -323,7 +323,7 @@ pub enum Request {
     ResolveSpan { target: AttemptId, at: Option<Timestamp>, span: Span },
     /// What the record of `target` says, from somebody who could reach it, after [`Refusal::Unsettled`] on `key`.
     Learn { target: AttemptId, fate: Fate, key: Key },
-    /// Frees all locks of the attempt in this range, near `key`.
+    /// Frees all locks of the attempt in this range, near `key`. Answered with the keys behind the range, to which a split may have moved locks.
     Release { key: Key },
     /// Makes a range begin at `key`.
     Split { key: Key },
@@ -525,7 +525,7 @@ pub enum Response {
     Landed,
     /// To `Push`, `Recover`.
     Fate(Fate),
-    /// To `ResolveSpan`, `Clear`: what is left.
+    /// To `ResolveSpan`, `Clear`, `Release`: what is left.
     Resolved(Option<Span>),
     /// To `Prevent`: whether all were there.
     AllThere(bool),

@@ -71,3 +71,15 @@ async fn many_routes_are_looked_up_by_the_page() {
     let requests = nodes[1].remote_requests() - before;
     assert!(requests < 40, "{requests} requests");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_rollback_releases_the_locks_that_a_split_has_moved() {
+    let (_host, nodes) = cluster().await;
+    let (middle, row): (Key, Key) = ("k050m".into(), "k050z".into());
+    let mut txn = nodes[1].begin(TxnOptions::default());
+    txn.get(vec![Get { key: row.clone(), lock: LOCK, columns: Columns::All }]).await.unwrap();
+    nodes[0].split_at(middle).await.unwrap();
+    txn.rollback().await;
+    let lock = Some(Locking { strength: LockStrength::Update, wait: LockWait::NoWait });
+    nodes[0].begin(TxnOptions::default()).get(vec![Get { key: row, lock, columns: Columns::All }]).await.unwrap();
+}

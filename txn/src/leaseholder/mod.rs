@@ -420,7 +420,7 @@ impl Leaseholders {
             Request::Release { key } => {
                 state.admit(&state.lock(), key).map_err(refusal)?;
                 state.release(header.attempt, true);
-                Ok(Response::Done)
+                Ok(Response::Resolved(Some(Span { start: state.lock().span.end.clone(), ..Span::all() })))
             }
             Request::Export(export) => Box::pin(self.export(state, header, export)).await,
             Request::PollCommits { span, after } => Box::pin(self.poll_commits(state, header, span, *after)).await,

@@ -627,16 +627,15 @@ impl Router {
             for mut span in me.release_in_known_ranges(&header, remote).await {
                 while !span.is_empty() {
                     let Ok(route) = me.route(&span.start).await else { break };
-                    if me.ask(&span.start, &header, &Request::Release { key: span.start.clone() }).await.is_err() {
-                        break;
-                    }
-                    span.start = route.span.end.clone();
+                    let Ok(answer) = me.ask(&span.start, &header, &Request::Release { key: span.start.clone() }).await else { break };
+                    span.start = released_until(answer, &route);
                 }
             }
         }))
     }
 
-    /// Releases the locks in those of `spans` that lie in one known range. Returns the others, and those without an answer.
+    /// Releases the locks in those of `spans` that lie in one known range. Returns the others, those without an answer, and what
+    /// was split off.
     async fn release_in_known_ranges(&self, header: &Header, spans: Vec<Span>) -> Vec<Span> {
         let (mut known, mut left) = (Vec::new(), Vec::new());
         for span in spans {
@@ -647,7 +646,12 @@ impl Router {
         }
         let requests = known.iter().map(|(route, span)| (route, Request::Release { key: span.start.clone() })).collect();
         let answers = self.send_combined(header, requests).await;
-        left.extend(known.into_iter().zip(answers).filter(|(_, answer)| answer.is_err()).map(|((_, span), _)| span));
+        for ((route, mut span), answer) in known.into_iter().zip(answers) {
+            if let Ok(answer) = answer {
+                span.start = released_until(answer, &route);
+            }
+            left.extend((!span.is_empty()).then_some(span));
+        }
         left
     }
 
@@ -679,4 +683,9 @@ pub(crate) fn voters(descriptor: &RangeDescriptor) -> Vec<NodeId> {
 /// An answer that does not fit its question.
 pub(crate) fn unexpected(response: &Response) -> KvError {
     KvError::Internal(format!("unexpected answer {response:?}"))
+}
+
+/// The end of the range that has answered a `Release`. A node of version 10 does not name it.
+fn released_until(answer: Response, route: &Route) -> Key {
+    if let Response::Resolved(Some(rest)) = answer { rest.start } else { route.span.end.clone() }
 }

@@ -338,11 +338,25 @@ impl DdlRun<'_> {
             if self.catalog().relations.contains_key(&table) {
                 // What goes with them has been told of.
                 let told = self.notices.len();
+                self.use_base_types(table, &columns, before)?;
                 Box::pin(self.drop_columns(table, &columns, true, true)).await?;
                 self.notices.truncate(told);
             }
         }
         Box::pin(self.conform_after_cascade(before, changed)).await
+    }
+
+    /// Gives these columns the base types of their dropped domains. A rewrite needs them to decode the table's keys.
+    fn use_base_types(&mut self, table: Oid, columns: &[String], before: &CatalogSnapshot) -> Result<()> {
+        let mut relation = self.current(table)?;
+        let RelationKind::Table(stored) = &mut relation.kind else { return Ok(()) };
+        for column in stored.columns.iter_mut().filter(|column| columns.contains(&column.name)) {
+            while let Some(domain) = before.types.get(&column.ty.0).and_then(|ty| ty.domain()) {
+                column.ty = domain.base;
+            }
+        }
+        self.changes.put_relation(relation);
+        Ok(())
     }
 
     async fn change(&mut self, ddl: &Ddl) -> Result<String> {

@@ -55,6 +55,9 @@ impl DdlRun<'_> {
             added.extend(used_types(relation));
             let rewritten = self.jobs.iter().filter_map(|job| match job {
                 Job::Adopt { table, scratch } if *scratch == relation.id => Some(*table),
+                Job::LeaveTable { partition, copy } if *copy == relation.id => {
+                    Some(before.relations.get(partition)?.partition.as_ref()?.table)
+                }
                 _ => None,
             });
             let above = relation.parents.iter().copied().chain(relation.partition.iter().map(|of| of.table));

@@ -13,7 +13,7 @@ use crate::catalog::descriptor::IndexDescriptor;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::fk::regional::is_untouched;
-use crate::exec::fk::regional_conflicts::{Found, Search, propose_where_found};
+use crate::exec::fk::regional_conflicts::{Found, Search, find_beside_parents, propose_duplicates_together, propose_where_found};
 use crate::exec::large_values::PAGE_BYTES;
 use crate::exec::{fk, subquery};
 use crate::plan::node::{ConflictUpdate, Insert, OnConflict};
@@ -44,14 +44,19 @@ pub(super) enum Met<'a> {
     Update(&'a ConflictUpdate, Vec<Datum>),
 }
 
-/// Whether an upsert looks for conflicts before it locks the parents that give its rows their regions. It does not if each arbiter has the columns
-/// of the region key: the parent then confines the search to one region.
-pub(super) fn searches_before_placing(insert: &Insert) -> Result<bool> {
+/// Whether an upsert looks for conflicts before it locks the parents that give its rows their regions. A serializable commit would have to validate
+/// that search, so there the parents come first if they spare it.
+pub(super) fn searches_before_placing(insert: &Insert, cx: &ExecContext<'_>) -> Result<bool> {
+    Ok(insert.conflict.is_some() && insert.table.region_key().is_some() && !(cx.txn.is_strict() && is_confined_by_parent(insert)?))
+}
+
+/// Whether each arbiter has the columns of the region key. A locked parent then confines the search to one region.
+fn is_confined_by_parent(insert: &Insert) -> Result<bool> {
     let (Some(conflict), Some((_, key))) = (&insert.conflict, insert.table.region_key()) else { return Ok(false) };
     let table = table_of(&insert.table)?;
     let is_arbiter = |index: &&IndexDescriptor| index.unique && (conflict.arbiters.is_empty() || conflict.arbiters.contains(&index.id));
     let has_parent = |index: &IndexDescriptor| key.columns.iter().all(|id| index.keys.iter().any(|part| part.column == *id));
-    Ok(table.primary_key().into_iter().chain(&table.indexes).filter(is_arbiter).any(|index| !has_parent(index)))
+    Ok(table.primary_key().into_iter().chain(&table.indexes).filter(is_arbiter).all(has_parent))
 }
 
 /// `21000`
@@ -87,15 +92,22 @@ impl<'a> Upsert<'a> {
     }
 
     async fn lock_in_any_region(&self, rows: &mut [Vec<Datum>], is_placed: bool, cx: &mut ExecContext<'_>) -> Result<Locked> {
-        let (table, mut search) = (&self.insert.table, Search::First);
+        let (table, arbiters, checks) = (&self.insert.table, &self.conflict.arbiters, &self.insert.checks);
+        let (mut search, mut in_snapshot) = (Search::First, None);
+        if !is_placed && is_confined_by_parent(self.insert)? {
+            let found = in_snapshot.insert(find_beside_parents(table, arbiters, checks, rows, cx).await?);
+            self.place_new_rows(rows, found, cx).await?;
+        }
         loop {
-            let mut found = propose_where_found(table, &self.conflict.arbiters, &self.insert.checks, rows, search, cx).await?;
+            let must_place = !is_placed && in_snapshot.is_none();
+            let mut found = propose_where_found(table, arbiters, checks, rows, search, in_snapshot.take().unwrap_or_default(), cx).await?;
             if self.conflict.update.is_none() {
                 cx.txn.unlock(&std::mem::take(&mut found.locks)).await;
             }
-            if !is_placed {
+            if must_place {
                 self.place_new_rows(rows, &found, cx).await?;
             }
+            propose_duplicates_together(table, arbiters, checks, rows, &mut found, cx)?;
             let locked = self.lock_keys(rows, &mut found.locks, cx).await?;
             // Unless the statement has removed it itself, such a row may be in another region now.
             let has_left = |entry: &Bytes| locked.known.get(entry) == Some(&None) && cx.txn.own_write(entry).is_none();

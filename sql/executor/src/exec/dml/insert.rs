@@ -176,7 +176,7 @@ impl Operator for InsertOperator {
             return Ok(Some(RowBatch::new(0)));
         }
         let mut rows = full_rows(&state.ordinals, insert, &batch)?;
-        if !searches_before_placing(insert)? {
+        if !searches_before_placing(insert, cx)? {
             fk::region_key::place_new(&insert.table, &mut rows, cx).await?;
         }
         rows.iter_mut().try_for_each(|row| check_constraints(&insert.table, &insert.checks, row, cx))?;
@@ -233,7 +233,7 @@ pub(in crate::exec) async fn insert_row(
 ) -> Result<Option<Vec<Datum>>> {
     let mut row = vec![Datum::Null; writer.reader.width];
     ordinals.iter().zip(source).for_each(|(ordinal, value)| row[*ordinal] = value);
-    if !searches_before_placing(insert)? {
+    if !searches_before_placing(insert, cx)? {
         fk::region_key::place_one(&insert.table, (None, &mut row), cx).await?;
     }
     check_constraints(&insert.table, &insert.checks, &mut row, cx)?;
@@ -373,7 +373,7 @@ async fn insert_or(
     cx: &mut ExecContext<'_>,
 ) -> Result<(RowBatch, usize)> {
     let upsert = Upsert { writer, insert, conflict };
-    let mut locked = upsert.lock(&mut rows, !searches_before_placing(insert)?, cx).await?;
+    let mut locked = upsert.lock(&mut rows, !searches_before_placing(insert, cx)?, cx).await?;
     touched.load(writer, locked.existing.values().map(Vec::as_slice), cx).await?;
     let width = writer.reader.width;
     let mut written = RowBatch::new(if returns_update_flag(insert) { 2 * width + 1 } else { width });

@@ -6,7 +6,7 @@
 use meridian_clock::thresholds::{CHILD_ENTRIES_PER_KEY, CHILD_FILTER_KEYS, CHILD_PAGE_ROWS, DIRECT_ACTION_KEYS};
 use meridian_storage::key::{Key, Span, prefix_end};
 use meridian_storage::mvcc::Direction;
-use meridian_txn::api::{Columns, Isolation, LOCK_CHECKS, LockStrength, LockWait, Scan as KvScan};
+use meridian_txn::api::{Columns, Get, Got, Isolation, LOCK_CHECKS, LockStrength, LockWait, Locking, Scan as KvScan};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::equality::Equality;
@@ -178,6 +178,13 @@ pub async fn rows_by(
     let mut scan = ChildScan::new(key, columns, keys, lock, regions.as_deref(), cx)?;
     let locked = cx.state.checks.locked_children.remove(&key.descriptor()?.oid);
     let locked = locked.filter(|rows| rows.iter().all(|(row, _)| cx.txn.own_write(row).is_none() && !cx.txn.may_have_spilled(row)));
+    let locked = match (locked, lock) {
+        (None, Some(strength)) if keys.len() > CHILD_FILTER_KEYS.get() && !scan.has_exact_index()? => {
+            let unlocked = ChildScan::new(key, columns, keys, None, regions.as_deref(), cx)?;
+            Box::pin(unlocked.lock_by_key(strength, cx)).await?
+        }
+        (locked, _) => locked,
+    };
     if let (Some(rows), Node::Scan(of)) = (locked, &mut scan.plan.node) {
         (of.index, of.fetch_primary) = (table_of(&key.child)?.primary.id, false);
         scan.operator = Box::pin(ScanOperator::of_rows(of, rows, cx)).await?;
@@ -223,6 +230,32 @@ impl<'a> ChildScan<'a> {
     /// Locks the rows in these regions `FOR UPDATE`.
     pub fn locking(key: &'a ForeignKey, keys: &[Vec<Datum>], regions: &[i32], cx: &ExecContext<'_>) -> Result<Self> {
         Self::new(key, &key.descriptor()?.columns, keys, Some(LockStrength::Update), Some(regions), cx)
+    }
+
+    /// Whether an index leads to just the rows with the keys.
+    fn has_exact_index(&self) -> Result<bool> {
+        let index = best_index(self.key, table_of(&self.key.child)?, self.columns, &self.equality);
+        Ok(index.is_some_and(|(_, leading)| leading == self.columns.len()))
+    }
+
+    /// Locks the rows that this scan finds without locks, and no others. The parents are locked, so no row can join them.
+    /// `None`: one of them has left its primary key, and only a locking scan is sure to find it.
+    async fn lock_by_key(mut self, strength: LockStrength, cx: &mut ExecContext<'_>) -> Result<Option<Vec<(Key, Got)>>> {
+        let table = table_of(&self.key.child)?;
+        let (primary, columns) =
+            (IndexLayout::new(table, &table.primary)?, table.primary.keys.iter().map(|k| k.column).collect::<Vec<_>>());
+        let lock = Some(Locking { strength, wait: cx.lock_wait(LockWait::Block(None)) });
+        let (mut locked, mut memory) = (Vec::new(), cx.memory.reservation());
+        while let Some(rows) = self.next(cx).await? {
+            rows.iter().try_for_each(|(_, row)| memory.require(value::row_size(row), "A foreign key action"))?;
+            let keys = rows.iter().map(|(_, row)| primary.key_of_values(&values_of(table, &columns, row))).collect::<Result<Vec<_>>>()?;
+            let got = cx.get(keys.iter().map(|key| Get { key: key.clone(), columns: Columns::All, lock }).collect()).await?;
+            if got.contains(&Got::Value(None)) {
+                return Ok(None);
+            }
+            locked.extend(keys.into_iter().zip(got));
+        }
+        Ok(Some(locked))
     }
 
     /// The next rows, each with the position of its key. They may be none.

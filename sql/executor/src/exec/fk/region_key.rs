@@ -121,7 +121,7 @@ fn not_with_parent(key: &ForeignKey, cx: &ExecContext<'_>) -> Result<SqlError> {
 
 /// Whether the transaction is known to hold the parent of a complete row, in that row's region.
 pub(super) fn is_with_parent(relation: &RelationDescriptor, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<bool> {
-    let (Some((index, key)), Some(Datum::Int4(region))) = (relation.region_key(), row.first()) else { return Ok(false) };
+    let (Some((_, key)), Some(Datum::Int4(region))) = (relation.region_key(), row.first()) else { return Ok(false) };
     let values = values_of(table_of(relation)?, &key.columns, row);
     if values.iter().any(Datum::is_null) {
         return Ok(false);
@@ -130,8 +130,18 @@ pub(super) fn is_with_parent(relation: &RelationDescriptor, row: &[Datum], cx: &
     if locked.is_some_and(|locked| locked.regions.get(&values) == Some(region)) {
         return Ok(true);
     }
+    Ok(parent_in_same_region(relation, row, cx)?.is_some_and(|key| cx.txn.holds_row(&key)))
+}
+
+/// The key that the parent of a complete row has if it is in that row's region.
+pub(super) fn parent_in_same_region(relation: &RelationDescriptor, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<Option<Key>> {
+    let (Some((index, key)), Some(Datum::Int4(region))) = (relation.region_key(), row.first()) else { return Ok(None) };
+    let values = values_of(table_of(relation)?, &key.columns, row);
+    if values.iter().any(Datum::is_null) {
+        return Ok(None);
+    }
     let candidates = ParentKey::new(&ForeignKey { child: cx.relation(relation.id)?, index }, cx)?.candidates(&values, cx)?;
-    Ok(candidates.iter().any(|(number, key)| number == region && cx.txn.holds_row(key)))
+    Ok(candidates.into_iter().find(|(number, _)| number == region).map(|(_, key)| key))
 }
 
 /// Whether every row with the same key in `index` must be in the region of `row`, because it has the same parent. `old`: the row's locked version.

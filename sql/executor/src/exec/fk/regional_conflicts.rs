@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use meridian_txn::api::Got;
-use rustc_hash::FxHashSet;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::regional::{Probe, Spread, has, is_untouched, key_lock, proof, read, spread, taken};
 use super::{region_key, values_of};
@@ -38,6 +38,18 @@ pub(in crate::exec) struct Found {
 }
 
 impl Found {
+    /// Proposes the row of `probe` in its region, where it has a conflict, unless it has one already.
+    fn propose_at(&mut self, probe: &Probe, relation: &RelationDescriptor, rows: &mut [Vec<Datum>]) -> Result<()> {
+        let (Some(by_row), Some(place)) = (relation.by_row(), region_ordinal(relation)?) else { return Ok(()) };
+        let name = by_row.values(table_of(relation)?).into_iter().find(|(number, _)| *number == probe.region);
+        let Some((_, name)) = name.filter(|_| self.rows.insert(probe.of)) else { return Ok(()) };
+        let row = &mut rows[probe.of];
+        self.homes.push((probe.of, row[0].clone(), row[place].clone()));
+        (row[0], row[place]) = (Datum::Int4(probe.region), name);
+        self.entries.push(probe.entry.clone());
+        Ok(())
+    }
+
     /// Proposes the rows in their first regions again.
     pub fn undo(self, relation: &RelationDescriptor, rows: &mut [Vec<Datum>]) -> Result<()> {
         let Some(place) = region_ordinal(relation)? else { return Ok(()) };
@@ -63,18 +75,50 @@ struct ArbiterKey {
     probes: Vec<Probe>,
 }
 
-/// Proposes each row where a row with its key is. `arbiters`: the indexes that count; none: all.
+/// Finds the conflicts that the snapshot has, for arbiters with the columns of the region key. It locks no parent, and asks other regions only for
+/// the rows whose parents are not at home.
+pub(in crate::exec) async fn find_beside_parents(
+    relation: &RelationDescriptor,
+    arbiters: &[u32],
+    checks: &RowChecks,
+    rows: &mut [Vec<Datum>],
+    cx: &mut ExecContext<'_>,
+) -> Result<Found> {
+    let (mut keys, mut asked) = (Vec::new(), Vec::new());
+    for key in unique_keys(relation, arbiters, checks, rows, cx)?.0 {
+        if let Some(parent) = region_key::parent_in_same_region(relation, &rows[key.of], cx)? {
+            asked.extend([key.entry.clone(), parent]);
+            keys.push(key);
+        }
+    }
+    let (mut found, mut elsewhere, is_row) = (Found::default(), Vec::new(), |got: &Got| matches!(got, Got::Value(Some(_))));
+    for (key, got) in keys.into_iter().zip(read(&asked, cx).await?.chunks(2)) {
+        if is_row(&got[0]) {
+            found.rows.insert(key.of);
+            found.entries.push(key.entry);
+        } else if !is_row(&got[1]) {
+            elsewhere.extend(key.probes.into_iter().filter(|probe| probe.entry != key.entry));
+        }
+    }
+    let got = read(&elsewhere.iter().map(|probe| probe.entry.clone()).collect::<Vec<_>>(), cx).await?;
+    for (probe, _) in elsewhere.iter().zip(&got).filter(|(_, got)| is_row(got)) {
+        found.propose_at(probe, relation, rows)?;
+    }
+    Ok(found)
+}
+
+/// Proposes each row where a row with its key is, unless it is among `found`. `arbiters`: the indexes that count; none: all.
 pub(in crate::exec) async fn propose_where_found(
     relation: &RelationDescriptor,
     arbiters: &[u32],
     checks: &RowChecks,
     rows: &mut [Vec<Datum>],
     search: Search,
+    mut found: Found,
     cx: &mut ExecContext<'_>,
 ) -> Result<Found> {
-    let (Some(by_row), Some(place)) = (relation.by_row(), region_ordinal(relation)?) else { return Ok(Found::default()) };
     let (mut keys, others) = unique_keys(relation, arbiters, checks, rows, cx)?;
-    let mut found = Found::default();
+    keys.retain(|key| !found.rows.contains(&key.of));
     if search == Search::First {
         let mut at_home = read(&keys.iter().map(|key| key.entry.clone()).collect::<Vec<_>>(), cx).await?.into_iter();
         for key in keys.extract_if(.., |_| matches!(at_home.next(), Some(Got::Value(Some(_))))) {
@@ -100,22 +144,39 @@ pub(in crate::exec) async fn propose_where_found(
     let unlocked: Vec<(usize, &Bytes)> = all_keys.filter(|(_, key)| lock.is_some() && is_untouched(key, cx)).collect();
     let there = taken(&probes, key_count, lock, cx).await?;
 
-    let (regions, mut conflicting) = (by_row.values(table_of(relation)?), FxHashSet::default());
+    let mut conflicting = FxHashSet::default();
     for probe in probes[..of_arbiters].iter().filter(|probe| there.contains(&probe.entry)) {
-        let Some((_, name)) = regions.iter().find(|(number, _)| *number == probe.region) else { continue };
-        if conflicting.insert(probe.of) {
-            let row = &mut rows[probe.of];
-            found.homes.push((probe.of, row[0].clone(), row[place].clone()));
-            (row[0], row[place]) = (Datum::Int4(probe.region), name.clone());
-            found.entries.push(probe.entry.clone());
-        }
+        conflicting.insert(probe.of);
+        found.propose_at(probe, relation, rows)?;
     }
     let is_needless = |(of, key): &(usize, &Bytes)| conflicting.contains(of) && cx.txn.lock_strength(key).is_some();
     found.locks = unlocked.into_iter().filter(is_needless).map(|(_, key)| key.clone()).collect();
     let is_proven_absent = |probe: &Probe| !there.contains(&probe.entry) && (lock.is_none() || !conflicting.contains(&probe.of));
-    found.rows.extend(&conflicting);
     cx.state.checks.known.absent.extend(probes.into_iter().filter(is_proven_absent).map(|probe| probe.entry));
     Ok(found)
+}
+
+/// Proposes a row where an earlier one of `rows` with the same key is, so that the statement sees their conflict.
+pub(in crate::exec) fn propose_duplicates_together(
+    relation: &RelationDescriptor,
+    arbiters: &[u32],
+    checks: &RowChecks,
+    rows: &mut [Vec<Datum>],
+    found: &mut Found,
+    cx: &mut ExecContext<'_>,
+) -> Result<()> {
+    let Some(place) = region_ordinal(relation)?.filter(|_| rows.iter().any(|row| row[0] != rows[0][0])) else { return Ok(()) };
+    let mut firsts = FxHashMap::<Bytes, usize>::default();
+    for key in unique_keys(relation, arbiters, checks, rows, cx)?.0 {
+        let Some(probe) = key.probes.into_iter().next().filter(|_| !found.rows.contains(&key.of)) else { continue };
+        let first = *firsts.entry(probe.entry).or_insert(key.of);
+        if first != key.of {
+            found.rows.insert(key.of);
+            found.homes.push((key.of, rows[key.of][0].clone(), rows[key.of][place].clone()));
+            (rows[key.of][0], rows[key.of][place]) = (rows[first][0].clone(), rows[first][place].clone());
+        }
+    }
+    Ok(())
 }
 
 /// The keys of `rows` in the arbiters, and their other unique keys in the other regions.
