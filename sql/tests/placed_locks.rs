@@ -198,3 +198,23 @@ fn an_upsert_by_a_key_with_the_parent_leaves_that_parent_alone() {
         one = upsert(1)
     ));
 }
+
+#[test]
+fn an_upsert_holds_no_later_row_while_it_waits() {
+    let upsert = |rows: &str| format!("insert into tenant (slug, n) values {rows} on conflict (slug) do update set n = tenant.n + 1");
+    passes(&format!(
+        "{}
+        C: insert into tenant values (2, 'second', 0)
+        C: begin; {}
+        A: begin; {} => waits
+        C: {}
+        C: commit
+        A: ...
+        A: commit
+        S: select n from tenant => 2 2",
+        tenants(),
+        upsert("('eu', 0)"),
+        upsert("('eu', 0), ('second', 0)"),
+        upsert("('second', 0)")
+    ));
+}

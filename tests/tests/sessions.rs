@@ -438,3 +438,14 @@ fn schema_changes_are_transactional() -> anyhow::Result<()> {
     assert_eq!(b.ok("SELECT count(*) FROM fresh")?, ["0"]);
     Ok(())
 }
+
+#[test]
+fn the_end_of_a_session_drops_the_columns_of_its_temporary_types() -> anyhow::Result<()> {
+    let node = Meridian::start()?;
+    let at = crate::logical_replication::At(node.port);
+    at.run(
+        "CREATE TEMP TABLE brief (n int); CREATE TYPE outer_type AS (a brief, b int); CREATE TABLE kept (direct brief, nested outer_type);
+         INSERT INTO kept SELECT ROW(n)::brief, ROW(ROW(n), 1)::outer_type FROM generate_series(1, 2) n",
+    )?;
+    at.wait_for("SELECT count(*) FROM (SELECT DISTINCT * FROM kept) k", "1")
+}

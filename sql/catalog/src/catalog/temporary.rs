@@ -25,6 +25,7 @@ use super::objects::Kind;
 use super::snapshot::{CatalogSnapshot, next_version};
 use super::store::{CatalogStore, Descriptor, catalog_key, garbage_key, read};
 use super::uses::Use;
+use crate::dependency::{Used, users};
 use crate::error::Result;
 
 /// A node in one of its lives.
@@ -91,6 +92,13 @@ impl Temporary {
     /// Whether there is a function or a procedure.
     pub fn has_routines(&self) -> bool {
         self.objects.keys().any(|(kind, _)| *kind == Kind::Routines)
+    }
+
+    /// Whether an object of the shared `catalog` uses one of the types or row types.
+    pub fn has_users_in(&self, catalog: &CatalogSnapshot) -> bool {
+        let own = self.objects.keys().filter(|(kind, _)| matches!(kind, Kind::Relation | Kind::Type));
+        let used: Vec<Used<'_>> = own.map(|(_, oid)| Used::Object(*oid)).collect();
+        !users(&catalog.relations, &used).is_empty() || !users(&catalog.types, &used).is_empty()
     }
 
     /// The tables and their partitions.

@@ -351,8 +351,9 @@ impl DdlRun<'_> {
         let mut relation = self.current(table)?;
         let RelationKind::Table(stored) = &mut relation.kind else { return Ok(()) };
         for column in stored.columns.iter_mut().filter(|column| columns.contains(&column.name)) {
-            while let Some(domain) = before.types.get(&column.ty.0).and_then(|ty| ty.domain()) {
-                column.ty = domain.base;
+            let base_of = |ty: DataType| Some(before.types.get(&ty.0)?.domain()?.base);
+            while let Some(base) = base_of(column.ty).or_else(|| base_of(column.ty.element()?)?.array_type()) {
+                column.ty = base;
             }
         }
         self.changes.put_relation(relation);

@@ -401,8 +401,8 @@ impl Session {
     async fn close_session(&mut self) {
         self.portals.clear();
         self.abandon().await;
-        if self.temporary.has_routines() {
-            let _ = tokio::time::timeout(TEMPORARY_DROP_MAX, self.drop_callers_of_temporary_routines()).await;
+        if self.temporary.has_routines() || self.temporary.has_users_in(&self.db.catalog.latest()) {
+            let _ = tokio::time::timeout(TEMPORARY_DROP_MAX, self.drop_users_of_temporary_objects()).await;
             self.abandon().await;
         }
         self.env.functions.forget_locks();

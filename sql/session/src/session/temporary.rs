@@ -61,13 +61,13 @@ impl Session {
         outcome
     }
 
-    /// Drops the defaults, triggers and other permanent objects that call the temporary routines of a session that ends.
-    pub(super) fn drop_callers_of_temporary_routines(&mut self) -> BoxFuture<'_, ()> {
+    /// Drops the columns, defaults, triggers and other permanent objects that use the temporary types or routines of a session that ends.
+    pub(super) fn drop_users_of_temporary_objects(&mut self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             // The session's own token may be cancelled for good.
             self.cancel = CancelToken::default();
             if let Err(error) = self.simple_query("DISCARD TEMP", &mut Discard).await {
-                tracing::warn!(%error, "objects that call temporary functions of an ended session are still there");
+                tracing::warn!(%error, "objects that use temporary types or functions of an ended session are still there");
             }
         })
     }

@@ -12,6 +12,7 @@
 //! A value that was just made by `gen_random_uuid()` or `unique_rowid()` counts as new without a look. A key that includes the table's region
 //! key is in one region (RF1). A value of a regional sequence is looked up only in the region that owns it (RS1).
 
+use std::collections::BTreeSet;
 use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
@@ -187,19 +188,27 @@ pub(super) fn key_lock(cx: &ExecContext<'_>) -> Locking {
     Locking { strength: LockStrength::NoKeyUpdate, wait: cx.lock_wait(LockWait::Block(None)) }
 }
 
-/// Those of `keys` that are there, of which there are at most `rows`. The others stay absent until the commit, unless so many are found.
-async fn existing(mut keys: Vec<Bytes>, rows: usize, lock: Option<Locking>, cx: &mut ExecContext<'_>) -> Result<FxHashSet<Bytes>> {
+/// Those of `keys` that are there. Each comes with the position of its row, and one row has at most `per_row` of them. The others stay absent until
+/// the commit, unless so many are found.
+async fn existing(
+    mut keys: Vec<(Bytes, usize)>,
+    per_row: usize,
+    lock: Option<Locking>,
+    cx: &mut ExecContext<'_>,
+) -> Result<FxHashSet<Bytes>> {
     keys.sort_unstable();
     let statement = cx.txn.statement_state();
     cx.txn.see_own_writes();
     cx.txn.insist(true);
     let answers = match lock {
-        Some(lock) => Box::pin(lock_in_all_regions(keys, rows, lock, cx)).await,
-        None => read(&keys, cx).await.map(|got| (keys, got)),
+        Some(lock) => Box::pin(lock_in_all_regions(keys, per_row, lock, cx)).await,
+        None => {
+            let keys: Vec<Bytes> = keys.into_iter().map(|(key, _)| key).collect();
+            read(&keys, cx).await.map(|got| keys.into_iter().zip(got).collect())
+        }
     };
     cx.txn.resume_statement(statement);
-    let (keys, got) = answers?;
-    Ok(keys.into_iter().zip(got).filter_map(|(key, got)| matches!(got, Got::Value(Some(_))).then_some(key)).collect())
+    Ok(answers?.into_iter().filter_map(|(key, got)| matches!(got, Got::Value(Some(_))).then_some(key)).collect())
 }
 
 /// Reads whether `keys` exist, without locks.
@@ -207,19 +216,36 @@ pub(super) async fn read(keys: &[Bytes], cx: &mut ExecContext<'_>) -> Result<Vec
     cx.get(keys.iter().map(|key| Get { key: key.clone(), columns: Columns::Existence, lock: None }).collect()).await
 }
 
-/// Locks `keys` in one round if none is busy. Otherwise it waits without holding those that the other transaction may need: the key to which that
-/// moves the row, or the claim that it writes when it commits.
-async fn lock_in_all_regions(keys: Vec<Bytes>, rows: usize, lock: Locking, cx: &mut ExecContext<'_>) -> Result<(Vec<Bytes>, Vec<Got>)> {
-    let mut new: Vec<Bytes> = keys.iter().filter(|key| is_untouched(key, cx)).cloned().collect();
-    let got = cx.lock_absent(&keys, Locking { wait: LockWait::SkipLocked, ..lock }).await?;
-    if !got.contains(&Got::Skipped) {
-        return Ok((keys, got));
+/// Locks `keys` in one round if none is busy. Otherwise it waits for one row at a time, and holds only the keys of earlier rows meanwhile. The other
+/// transaction may need the rest: later rows, the key to which it moves the row, or the claim that it writes when it commits.
+async fn lock_in_all_regions(
+    mut keys: Vec<(Bytes, usize)>,
+    per_row: usize,
+    lock: Locking,
+    cx: &mut ExecContext<'_>,
+) -> Result<Vec<(Bytes, Got)>> {
+    let mut answers = Vec::with_capacity(keys.len());
+    while !keys.is_empty() {
+        let asked: Vec<Bytes> = keys.iter().map(|(key, _)| key.clone()).collect();
+        let mut new: BTreeSet<Bytes> = asked.iter().filter(|key| is_untouched(key, cx)).cloned().collect();
+        cx.txn.insist(true);
+        let got = cx.lock_absent(&asked, Locking { wait: LockWait::SkipLocked, ..lock }).await?;
+        let busy = keys.iter().zip(&got).filter(|(_, got)| **got == Got::Skipped).map(|((_, row), _)| *row).min();
+        for ((key, _), got) in keys.iter().zip(got).filter(|((_, row), _)| busy.is_none_or(|busy| *row < busy)) {
+            new.remove(key);
+            answers.push((key.clone(), got));
+        }
+        let Some(busy) = busy else { break };
+        let held: Vec<Bytes> = new.into_iter().filter(|key| cx.txn.lock_strength(key).is_some()).collect();
+        cx.txn.unlock(&held).await;
+        // The locks are the proof. The lookup's plain reads only choose the key to wait for.
+        cx.txn.insist(false);
+        let of_row = keys.iter().filter(|(_, row)| *row == busy).map(|(key, _)| key.clone()).collect();
+        let (of_row, got) = Lookup { columns: &Columns::Existence, lock, rows: per_row }.lock(of_row, &mut Vec::new(), cx).await?;
+        answers.extend(of_row.into_iter().zip(got));
+        keys.retain(|(_, row)| *row > busy);
     }
-    new.retain(|key| cx.txn.lock_strength(key).is_some());
-    cx.txn.unlock(&new).await;
-    // The locks are the proof. The lookup's plain reads only choose the key to wait for.
-    cx.txn.insist(false);
-    Lookup { columns: &Columns::Existence, lock, rows }.lock(keys, &mut Vec::new(), cx).await
+    Ok(answers)
 }
 
 /// Whether the transaction has neither locked nor written `key`.
@@ -230,8 +256,9 @@ pub(in crate::exec) fn is_untouched(key: &Bytes, cx: &ExecContext<'_>) -> bool {
 /// The entries of `probes` that are there. They stand for `rows` keys. A claim proves nothing: its row may be about to be deleted, or it may be
 /// left from earlier owners.
 pub(super) async fn taken(probes: &[Probe], rows: usize, lock: Option<Locking>, cx: &mut ExecContext<'_>) -> Result<FxHashSet<Bytes>> {
-    let asked = probes.iter().map(|probe| probe.claim.as_ref().unwrap_or(&probe.entry).clone()).collect();
-    let mut there = existing(asked, rows, lock, cx).await?;
+    let per_row = 1 + rows.saturating_sub(probes.iter().map(|probe| probe.of).collect::<FxHashSet<_>>().len());
+    let asked = probes.iter().map(|probe| (probe.claim.as_ref().unwrap_or(&probe.entry).clone(), probe.of)).collect();
+    let mut there = existing(asked, per_row, lock, cx).await?;
     let is_claimed = |probe: &&Probe| probe.claim.as_ref().is_some_and(|claim| there.contains(claim));
     let doubted: FxHashSet<usize> = probes.iter().filter(is_claimed).map(|probe| probe.of).collect();
     if doubted.is_empty() {
@@ -242,7 +269,7 @@ pub(super) async fn taken(probes: &[Probe], rows: usize, lock: Option<Locking>, 
     let is_only_locked = |claim: &Bytes| cx.txn.lock_strength(claim).is_some() && cx.txn.own_write(claim).is_none();
     let claims: Vec<Bytes> = doubted.iter().filter_map(|probe| probe.claim.clone()).filter(is_only_locked).collect();
     cx.txn.unlock(&claims).await;
-    there.extend(existing(doubted.iter().map(|probe| probe.entry.clone()).collect(), rows, lock, cx).await?);
+    there.extend(existing(doubted.iter().map(|probe| (probe.entry.clone(), probe.of)).collect(), per_row, lock, cx).await?);
     Ok(there)
 }
 
