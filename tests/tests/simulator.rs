@@ -275,7 +275,7 @@ mod controls_of_large_work {
 
     #[test]
     fn page_fence() {
-        assert_needs(Mechanism::PageFence, 34, scenario("bulk_writes", vec![Fault::Loss, Fault::Replay]), "in bulk_writes");
+        assert_needs(Mechanism::PageFence, 26, scenario("bulk_writes", vec![Fault::Loss, Fault::Replay]), "in bulk_writes");
     }
 
     #[test]
@@ -296,7 +296,7 @@ mod controls_of_large_work {
 
     #[test]
     fn exchange_end() {
-        assert_needs(Mechanism::ExchangeEnd, 58, scenario("exchanges", vec![Fault::Crash, Fault::Loss]), "in exchanges");
+        assert_needs(Mechanism::ExchangeEnd, 11, scenario("exchanges", vec![Fault::Crash, Fault::Loss]), "in exchanges");
     }
 
     #[test]
@@ -361,7 +361,7 @@ mod controls_of_regions {
 #[test]
 fn jobs_outlive_their_owners_and_need_their_fence() {
     let overrides = Overrides { sql: true, scenarios: Some(vec!["jobs".into()]), ..Overrides::default() };
-    assert_needs(meridian_clock::controls::Mechanism::JobFence, 2, overrides, "triggers fire once");
+    assert_needs(meridian_clock::controls::Mechanism::JobFence, 7, overrides, "runs of a scheduled command do not overlap");
 }
 
 #[cfg(debug_assertions)]
