@@ -184,3 +184,16 @@ select * from seen order by 1;
 
 -- A multirange type is another way to put a type into the temporary schema. Meridian always refuses it.
 create type half_temporary as range (subtype = int, multirange_type_name = pg_temp.temporary_half);
+
+-- An owner detaches a partition without USAGE on the types of its columns.
+reset role;
+create role detacher;
+create type detached_kind as enum ('a');
+create table to_detach (id int, kind detached_kind) partition by range (id);
+create table to_detach_rest partition of to_detach default;
+alter table to_detach owner to detacher;
+alter table to_detach_rest owner to detacher;
+revoke usage on type detached_kind from public;
+set role detacher;
+alter table to_detach detach partition to_detach_rest;
+reset role;
