@@ -62,7 +62,7 @@ class _Execution:
                 step = Step(next(name for name in sessions.open if name != waiter), Control.COMMIT)
             if isinstance(step.action, Control):
                 self._control(step.session, step.action)
-            elif not self._is_left_out(step.session, step.action):
+            elif not self._is_left_out(step.action):
                 self._statement(step.session, step.action, step.autocommit)
             if waiter and waiter == sessions.waiter() and sessions.have_same_rows:
                 self._look_at_waiter(waiter)
@@ -72,11 +72,9 @@ class _Execution:
         for sql in CONTENTS if sessions.have_same_rows else ():
             sessions.compare(sql)
 
-    def _is_left_out(self, name: str, statement: Statement) -> bool:
+    def _is_left_out(self, statement: Statement) -> bool:
         waiter = self._sessions.waiter()
-        if waiter and differences.depends_on_lock_order(self._sessions, self._sessions.open[waiter].statements[-1], statement):
-            return True
-        return differences.meets_freed_key(self._sessions, name, statement)
+        return waiter is not None and differences.depends_on_lock_order(self._sessions, self._sessions.open[waiter].statements[-1], statement)
 
     def _control(self, name: str, control: Control) -> None:
         sessions = self._sessions

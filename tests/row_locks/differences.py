@@ -19,16 +19,6 @@ UNIQUE_VIOLATION = "23505"
 VIOLATIONS = {FOREIGN_KEY_VIOLATION, UNIQUE_VIOLATION}
 
 
-def meets_freed_key(sessions: Sessions, name: str, statement: Statement) -> bool:
-    """Whether the statement writes a unique key whose row an open transaction may have deleted or re-keyed.
-
-    Such a step is left out for now. PostgreSQL waits for that transaction. Meridian does not yet, and reports the
-    duplicate or does nothing, which can change a committed result. Remove this function once it waits.
-    """
-    freed = {table for other in sessions.others(name).values() for earlier in other.statements for table in earlier.frees_keys}
-    return any(key.table in freed and _is_committed(sessions, key) for key in statement.new_keys)
-
-
 def depends_on_lock_order(sessions: Sessions, waiting: Statement, statement: Statement) -> bool:
     """Whether the statement may meet a row or a new key that the waiting one has locked so far on one server only."""
     if set(statement.tables) & set(waiting.unordered):

@@ -30,8 +30,6 @@ class Statement:
     unordered: tuple[str, ...] = ()
     # The keys that it looks up or writes.
     keys: tuple[Key, ...] = ()
-    # The keys that it writes without waiting for an open delete of their present row, on Meridian.
-    new_keys: tuple[Key, ...] = ()
     # The tables in which it may delete or change a unique key.
     frees_keys: tuple[str, ...] = ()
     # Whether it is a query that may lock every row of a large table.

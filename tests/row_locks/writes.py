@@ -54,7 +54,6 @@ def upsert_job(random: Random, owner: int) -> Statement:
         f"insert into job values ({job}, 1, 'new', {owner}) on conflict (id) do {action} returning id, size, owner",
         tables=("job", "owner"),
         keys=(job_key(job), owner_key(owner)),
-        new_keys=(job_key(job),) if action == "nothing" else (),
     )
 
 
@@ -66,7 +65,6 @@ def insert_note(random: Random, owner: int) -> Statement:
         f"insert into note (code, tag, size) values ({code_of(owner)}, {tag}, 0){conflict} returning size",
         tables=("note", "owner"),
         keys=(key, code_key(owner)),
-        new_keys=() if "update" in conflict else (key,),
     )
 
 
@@ -94,7 +92,6 @@ def change_owner_key(random: Random, owner: int, other: int) -> Statement:
         tables=TABLES,
         unordered=CHILDREN,
         keys=(key(owner), key(other)),
-        new_keys=() if key(other).is_primary else (key(other),),
         frees_keys=("owner", "note"),
     )
 
@@ -104,17 +101,10 @@ def insert_owner(random: Random, owner: int, other: int) -> Statement:
     coded = random.choice([owner, owner, other])
     keys = (owner_key(owner), code_key(coded))
     update = "do update set rank = owner.rank + 1"
-    conflict, new_keys = random.choice(
-        [
-            ("", keys[1:]),
-            (" on conflict do nothing", keys),
-            (f" on conflict (id) {update}", keys[1:]),
-            (f" on conflict (id) {update} where owner.rank = 1", keys[1:]),
-            (f" on conflict (code) {update}", ()),
-        ]
-    )
+    on_id = f" on conflict (id) {update}"
+    conflict = random.choice(["", " on conflict do nothing", on_id, f"{on_id} where owner.rank = 1", f" on conflict (code) {update}"])
     sql = f"insert into owner values ({owner}, {code_of(coded)}, 1){conflict} returning id, code, rank"
-    return Statement(sql, tables=("owner",), keys=keys, new_keys=new_keys)
+    return Statement(sql, tables=("owner",), keys=keys)
 
 
 def move_owner(random: Random, owner: int, placement: Placement) -> Statement:
