@@ -401,6 +401,8 @@ pub trait Directory: Send + Sync {
     fn node_count(&self) -> usize {
         self.nodes().len()
     }
+    /// The bytes that the fullest live store still takes, if one is nearly full.
+    fn scarce_room(&self) -> Option<u64>;
 }
 
 /// A node in the registry.

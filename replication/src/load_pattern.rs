@@ -10,7 +10,7 @@
 
 use std::collections::BTreeMap;
 
-use meridian_storage::key::bucket_of;
+use meridian_storage::key::{bucket_of, prefix_end};
 use meridian_storage::{Key, Span};
 use serde::{Deserialize, Serialize};
 
@@ -67,6 +67,13 @@ pub fn classify_load(requests: &[Touched], span: &Span) -> Option<LoadPattern> {
     Some(ascending(older, newer).map_or(LoadPattern::Whole, LoadPattern::Ascending))
 }
 
+/// The shortest key near `key` that halves the load too, for a range whose keys must stay private.
+pub(crate) fn shortened(key: &Key, requests: &[Touched], span: &Span) -> Key {
+    let shortest = bucket_of(key).map_or(1, <[u8]>::len);
+    let mut candidates = (shortest..key.len()).flat_map(|length| [key.slice(..length), prefix_end(&key[..length])]);
+    candidates.find(|other| *other > span.start && *other < span.end && cost(requests, other).is_some()).unwrap_or_else(|| key.clone())
+}
+
 /// How far a split at `key` is from halving these requests; `None`: it is no good.
 fn cost(requests: &[Touched], key: &Key) -> Option<usize> {
     let left = requests.iter().filter(|request| request.first < *key && request.last <= *key).count();
@@ -112,6 +119,14 @@ mod tests {
         let requests: Vec<Touched> = (0..200_u32).map(|n| one(if n % 10 == 0 { n * 1000 } else { n % 7 }, false)).collect();
         let Some(LoadPattern::Halves(key)) = classify_load(&requests, &Span::all()) else { panic!() };
         assert!((2..6).contains(&number(&key)), "{}", number(&key));
+    }
+
+    #[test]
+    fn a_shortened_key_holds_no_value() {
+        let key = |n: u32| Key::from(format!("t/{:03}@clinic.example", n * 37 % 1000));
+        let requests: Vec<Touched> = (0..200).map(|n| Touched { first: key(n), last: key(n), writes: false }).collect();
+        let Some(LoadPattern::Halves(whole)) = classify_load(&requests, &Span::all()) else { panic!() };
+        assert_eq!(shortened(&whole, &requests, &Span::all()), whole.slice(..3));
     }
 
     #[test]

@@ -79,6 +79,11 @@ impl StoreUsage {
         StoreUsage { available: space.map(|space| space.available), reserve: space.map_or(0, |space| space.reserve), ..self }
     }
 
+    /// Whether the store should give up data.
+    pub(crate) fn is_nearly_full(&self) -> bool {
+        self.available.is_some_and(|available| available <= (self.reserve / 2).max(self.bytes.saturating_add(available) / 20))
+    }
+
     /// Whether placement could decide otherwise by `other`. A few writes make no such difference.
     pub(crate) fn differs_notably(&self, other: &StoreUsage) -> bool {
         let differ = |own: u64, other: u64| own.abs_diff(other) > (own.min(other) / NOTABLE_PART).max(NOTABLE_BYTES_MIN);

@@ -47,6 +47,7 @@ fn the_past_is_closed_to_whom_the_present_is() {
         let gateways = Gateways::start(3).await;
         let mut root = gateways.client(0).await;
         root.all("create table t (a int primary key); insert into t values (1); create role app; grant select on t to app").await;
+        root.all("grant pg_read_history to app").await;
         tokio::time::sleep(std::time::Duration::from_secs(2)).await;
         let mut app = gateways.client(0).await;
         app.all("set role app").await;

@@ -136,10 +136,32 @@ fn the_key_may_come_later_as_in_a_dump_and_be_of_any_type() {
         client.all("create type pair as (a int, b text)").await;
         let create =
             format!("create table odd (p pair, c char(3), b bit(2)) with (ttl_expiration_expression = 'to_timestamp(0)', {EACH_MINUTE})");
-        assert!(client.notices(&create).await.concat().contains("until it has a primary key"));
+        client.all(&create).await;
         client.all("insert into odd values ('(1,x)', 'ab', '10'); alter table odd add primary key (p, c, b)").await;
         sleep(2 * MINUTE).await;
         assert_eq!(column(&mut client, "select count(*) from odd").await, ["0"]);
+    });
+}
+
+#[test]
+fn rows_expire_without_a_primary_key() {
+    simulated(async {
+        let (_gateways, mut client) = cluster(1).await;
+        let ttl = format!("with (ttl_expiration_expression = 'ends', {EACH_MINUTE})");
+        client.all(&format!("create table plain (n int, ends timestamptz) {ttl}")).await;
+        client.all(&format!("create table parted (n int, ends timestamptz) partition by list (n) {ttl}")).await;
+        client.all("create table one partition of parted for values in (1); create table rest partition of parted default").await;
+        for table in ["plain", "parted"] {
+            client
+                .all(&format!(
+                    "insert into {table} values (1, '-infinity'), (1, '-infinity'), (1, 'infinity'), (2, '-infinity'), (3, null)"
+                ))
+                .await;
+        }
+        sleep(2 * MINUTE).await;
+        for table in ["plain", "parted"] {
+            assert_eq!(column(&mut client, &format!("select n from {table} order by n")).await, ["1", "3"]);
+        }
     });
 }
 

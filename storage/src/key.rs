@@ -102,3 +102,9 @@ pub fn prefix_end(prefix: &[u8]) -> Key {
     }
     Bytes::from_static(KEY_MAX)
 }
+
+/// The shortest key above `low` and at most `high`, which must be the higher one.
+pub fn separator(low: &[u8], high: &[u8]) -> Key {
+    let common = low.iter().zip(high).take_while(|(low, high)| low == high).count();
+    Key::copy_from_slice(&high[..high.len().min(common + 1)])
+}

@@ -52,6 +52,14 @@ impl Version {
     pub const EXACT_BULK_LOCKS: Version = Version(11);
     /// The first in which schedules have time zones, and pg_cron's functions have their privileges.
     pub const CRON_SETTINGS: Version = Version(11);
+    /// The first in which a lock table tells the locks of writers from those of queries.
+    pub const WRITER_LOCKS: Version = Version(11);
+    /// The first in which the name of an exported snapshot has a random token.
+    pub const SNAPSHOT_TOKENS: Version = Version(11);
+    /// The first in which changes stay for a slot however old they are.
+    pub const UNLIMITED_SLOT_AGE: Version = Version(11);
+    /// The first in which an index that calls a user's routine has a companion.
+    pub const INDEX_COMPANIONS: Version = Version(11);
     /// The newest that this release reads and writes.
     pub const NEWEST: Version = Version::EXACT_BULK_LOCKS;
 

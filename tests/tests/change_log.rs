@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use meridian_tests::differential::client::Client;
 use meridian_tests::differential::servers::{DATABASE, Meridian, USER};
-use meridian_tests::process::{Scratch, Server, ServerOptions, port};
+use meridian_tests::process::{Scratch, Server, ServerOptions, next_port, port};
 
 use crate::logical_replication::{At, ask, logical_postgres};
 use crate::stream_consumers::{CREATE_SLOT, changes};
@@ -43,6 +43,28 @@ fn a_consumer_returns_after_ddl_a_dropped_table_and_garbage_collection() -> Resu
         consume(at, &["--publication", "p"])?.replace(&"x".repeat(1_000_000), "large"),
         "insert t {id:1,m:low,v:large}, update u {id:1,m:calm,v:y}, delete u null"
     );
+    Ok(())
+}
+
+#[test]
+fn a_slot_is_given_up_for_its_size_and_not_for_its_age() -> Result<()> {
+    let (scratch, at) = (Scratch::new("old-slot")?, At(next_port()?));
+    let options = ServerOptions::single(scratch.path(), at.0).flag("--gc-ttl", "1s").flag("--snapshot-age-max", "1s");
+    let _node = Server::start_ready(options)?;
+    let status = "SELECT slot_name, wal_status FROM pg_replication_slots ORDER BY 1";
+    at.run(PUBLISHED_TABLE)?;
+    at.run(CREATE_SLOT)?;
+    at.run("INSERT INTO t VALUES (1, 1)")?;
+    // The log is trimmed every 15 seconds.
+    std::thread::sleep(Duration::from_secs(35));
+    assert_eq!(consume(at, &["--publication", "p"])?, "insert t {id:1,n:1}");
+
+    at.run("INSERT INTO t SELECT id, id FROM generate_series(2, 200000) id")?;
+    at.wait_for("SELECT pg_current_wal_lsn() - confirmed_flush_lsn > 1 << 20 FROM pg_replication_slots", "t")?;
+    at.run(&CREATE_SLOT.replace("'s'", "'young'"))?;
+    at.run("ALTER SYSTEM SET max_slot_wal_keep_size = '1MB'")?;
+    at.wait_for(&format!("SELECT string_agg(slot_name || ' ' || wal_status, ', ') FROM ({status}) slots"), "s lost, young reserved")?;
+    ensure!(consume(at, &["--publication", "p"]).is_err_and(|error| error.to_string().contains("can no longer get changes")));
     Ok(())
 }
 
@@ -145,6 +167,27 @@ fn the_same_command_gets_the_last_changes_of_a_dropped_table() -> Result<()> {
     at.run("INSERT INTO t VALUES (1); DROP TABLE t")?;
     ensure!(consume(at, &["--table", "missing"]).is_err_and(|error| error.to_string().contains("does not exist")));
     assert_eq!(consume(at, &["--table", "public.t"])?, "insert t {id:1}");
+    Ok(())
+}
+
+#[test]
+fn a_named_table_whose_changes_are_not_streamed_is_refused() -> Result<()> {
+    let node = Meridian::start()?;
+    let at = At(node.port);
+    at.run(
+        "CREATE UNLOGGED TABLE cart (id int); CREATE MATERIALIZED VIEW total AS SELECT 1;
+        CREATE TABLE t (id int) PARTITION BY LIST (id); CREATE UNLOGGED TABLE part PARTITION OF t DEFAULT",
+    )?;
+    for (table, reason) in
+        [("cart", "cart is unlogged"), ("t", "part is unlogged"), ("total", "not a table"), ("pg_class", "a system table")]
+    {
+        let outcome = consume(at, &["--table", table]);
+        ensure!(outcome.as_ref().is_err_and(|error| error.to_string().contains(reason)), "{table}: {outcome:?}");
+    }
+    ensure!(at.ask("TABLE pg_replication_slots")?.is_empty());
+    at.run("ALTER TABLE part SET LOGGED")?;
+    consume(at, &["--table", "t"])?;
+    assert_eq!(at.ask("ALTER TABLE part SET UNLOGGED")?, "55000");
     Ok(())
 }
 

@@ -1,4 +1,4 @@
-//! Data that must not leave its region: every file of every node is searched for values of the others.
+//! Data that must not leave its region: every file of every node is searched for values and keys of the others.
 //!
 //! Values are random texts, which stand in the clear in logs and, as the first of their kind, in compressed blocks as well; the stores are read through besides.
 //! `scripts/verify domicile` runs it.
@@ -32,7 +32,28 @@ const SCHEMA: &str = "
     CREATE UNIQUE INDEX ON person (name);
     CREATE INDEX noted ON person (note);
     CREATE TABLE diary (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), entry text NOT NULL) LOCALITY REGIONAL BY TABLE IN \"eu-west\";
-    CREATE INDEX ON diary (entry);";
+    CREATE INDEX ON diary (entry);
+    CREATE TABLE passport (number text PRIMARY KEY, scan text) LOCALITY REGIONAL BY TABLE IN \"eu-west\";
+    CREATE TABLE audit (id uuid PRIMARY KEY DEFAULT gen_random_uuid()) LOCALITY GLOBAL;
+    CREATE TABLE ledger (id uuid PRIMARY KEY DEFAULT gen_random_uuid()) LOCALITY REGIONAL BY TABLE IN \"us-east\";
+    CREATE PUBLICATION passports FOR TABLE passport;";
+
+/// Writes confined rows whose primary keys are secret: alone, beside rows of other places, into a change log and in a range that splits.
+async fn write_secret_keys(client: &Client) -> Result<Vec<String>> {
+    let numbers: Vec<String> = (0..SECRETS).map(|_| Alphanumeric.sample_string(&mut rand::rng(), 24)).collect();
+    client.batch_execute("ALTER TABLE passport CONFIGURE ZONE USING range_max_bytes = 1048576").await?;
+    for (n, number) in numbers.iter().enumerate() {
+        if n == SECRETS / 2 {
+            client.batch_execute("SELECT pg_create_logical_replication_slot('unread', 'pgoutput')").await?;
+        }
+        let other =
+            ["SELECT", "INSERT INTO audit DEFAULT VALUES", "INSERT INTO ledger DEFAULT VALUES", "SELECT pg_notify('passports', '')"][n % 4];
+        let scan = "(SELECT string_agg(md5(random()::text), '') FROM generate_series(1, 50))";
+        let rows = format!("INSERT INTO passport SELECT '{number}' || page, {scan} FROM generate_series(1, 50) page");
+        client.batch_execute(&format!("BEGIN; {rows}; {other}; COMMIT")).await?;
+    }
+    Ok(numbers)
+}
 
 /// Whether every range of a table has one replica, and each region one of its ranges if it is `spread`.
 async fn is_placed(client: &Client, table: &str, spread: bool) -> Result<bool> {
@@ -111,16 +132,18 @@ async fn no_file_elsewhere_has_a_value() -> Result<()> {
     clients[1].execute("INSERT INTO diary (entry) VALUES ($1)", &[&entry]).await?;
     clients[0].batch_execute("DROP INDEX noted; ANALYZE person; ANALYZE diary").await?;
     clients[1].execute("DELETE FROM diary", &[]).await?;
+    let numbers = write_secret_keys(&clients[1]).await?;
     tokio::time::sleep(AFTERWARDS).await;
+    ensure!(clients[1].query("SHOW RANGES FROM TABLE passport", &[]).await?.len() > 1, "no range has split between secret keys");
     drop(clients);
     cluster.run(&["down", "--keep"])?;
 
-    let every: Vec<&str> = secrets.iter().flatten().chain([&entry]).map(String::as_str).collect();
+    let every: Vec<&str> = secrets.iter().flatten().chain([&entry]).chain(&numbers).map(String::as_str).collect();
     let every = Regex::new(&every.join("|"))?;
     let mut abroad = vec![];
     for (at, region) in REGIONS.iter().enumerate() {
         let found = search(&dir.join(format!("n{}", at + 1)), &every)?;
-        let own = |secret: &String| secrets[at].contains(secret) || *region == "eu-west" && *secret == entry;
+        let own = |secret: &String| secrets[at].contains(secret) || *region == "eu-west" && (*secret == entry || numbers.contains(secret));
         let home = found.keys().filter(|secret| own(secret)).count();
         println!("{region}: {home} of its own texts, {} of others", found.len() - home);
         ensure!(home >= SECRETS / 2, "{region} lacks what was written there: the search finds nothing");

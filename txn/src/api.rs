@@ -113,6 +113,15 @@ pub struct Locking {
     pub wait: LockWait,
 }
 
+/// Which committed changes [`KvTxn::changing_rows`] reports beside the open ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ChangedSince {
+    /// Those that the snapshot lacks.
+    Snapshot,
+    /// None.
+    Now,
+}
+
 /// A point read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Get {

@@ -32,6 +32,16 @@ pub struct Header {
     pub attempt: AttemptId,
     /// Its snapshot.
     pub read_ts: Timestamp,
+    /// The request belongs to a statement that locks rows and writes none. It travels as [`Envelope::QueryBatch`].
+    #[serde(skip)]
+    pub is_query: bool,
+}
+
+impl Header {
+    /// The header of a request whose locks are those of a writer.
+    pub fn new(attempt: AttemptId, read_ts: Timestamp) -> Self {
+        Header { attempt, read_ts, is_query: false }
+    }
 }
 
 /// One request to one range.
@@ -396,6 +406,8 @@ pub enum Request {
     SplitIfWritten { key: Key, since: Timestamp },
     /// `WritePage` that locks all of its rows `FOR UPDATE`, because they change a unique key. From cluster version 11.
     WriteKeyPage(Box<PageWrite>),
+    /// Which of these rows is another attempt changing, or have a version above `since`? From cluster version 11.
+    ChangingRows { keys: Vec<Key>, since: Timestamp },
 }
 
 impl Request {
@@ -555,6 +567,8 @@ pub enum Response {
     Cuts(Vec<Key>),
     /// To `SplitIfWritten`.
     Declined,
+    /// To `ChangingRows`.
+    ChangingRows(Vec<Key>),
 }
 
 /// Why a range did not do as asked.
@@ -645,6 +659,8 @@ pub enum Envelope {
     ClosedTimestamps,
     /// `Request::PollCommits` for all ranges that this node leads. Answered with `(Vec<Span>, PolledCommits)`.
     PollCommits { after: Timestamp, until: Timestamp },
+    /// `Batch` with [`Header::is_query`]. From cluster version 11.
+    QueryBatch(Batch),
 }
 
 /// The outcome of [`Envelope::DelegatedCommit`].

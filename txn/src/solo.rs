@@ -23,7 +23,7 @@ use meridian_replication::api::{
     RangeEvents, RangeHost, RangeId, RangeReplica, ReplicaDescriptor, ReplicaId, ReplicaRole, Term,
 };
 use meridian_replication::placement::Wishes;
-use meridian_replication::span_config::{SpanConfig, span_config_key};
+use meridian_replication::span_config::{Constraint, Share, SpanConfig, span_config_key};
 use meridian_replication::transport::{BODY_BYTES_MAX, Handler, Service, TrafficClass, Transport, TransportError};
 use meridian_storage::{Engine, Key, Span};
 use parking_lot::{Mutex, RwLock};
@@ -104,6 +104,8 @@ pub struct Cluster {
     apply_delay: RwLock<Option<Duration>>,
     /// Where timestamps are closed ahead of the present.
     ahead: RwLock<Vec<Span>>,
+    /// The spans that are confined, each to a region of its own.
+    confined: RwLock<Vec<Span>>,
     network: RwLock<NetworkFaults>,
     /// Nothing gets from the first to the second.
     cut: RwLock<Option<(NodeId, NodeId)>>,
@@ -158,6 +160,7 @@ impl Cluster {
             hook: Mutex::new(None),
             apply_delay: RwLock::new(None),
             ahead: RwLock::default(),
+            confined: RwLock::default(),
             network: RwLock::default(),
             cut: RwLock::default(),
             cut_ended: Notify::new(),
@@ -248,6 +251,11 @@ impl Cluster {
     /// Has the ranges within these spans close timestamps ahead of the present. Not together with a delay of commands: they would overtake what closes them.
     pub fn set_ahead(&self, spans: impl IntoIterator<Item = Span>) {
         *self.ahead.write() = spans.into_iter().collect();
+    }
+
+    /// Tells the gateways that each of these spans is confined to a region of its own. No replica moves.
+    pub fn set_confined(&self, spans: impl IntoIterator<Item = Span>) {
+        *self.confined.write() = spans.into_iter().collect();
     }
 
     /// From now on nothing gets from one node to another, neither requests nor answers; the other way is open.
@@ -535,11 +543,15 @@ impl RangeHost for Host {
     }
 
     fn wishes(&self) -> Arc<Wishes> {
-        let row = |span: &Span| {
-            let config = SpanConfig { end: span.end.to_vec(), closed_ahead: true, ..SpanConfig::default() };
-            (span_config_key(&span.start), config.to_stored())
+        let row = |span: &Span, config| (span_config_key(&span.start), SpanConfig { end: span.end.to_vec(), ..config }.to_stored());
+        let ahead = |span| row(span, SpanConfig { closed_ahead: true, ..SpanConfig::default() });
+        let confined = |(region, span): (usize, _)| {
+            let placed = vec![Share { replicas: 0, constraints: vec![Constraint::region(&region.to_string())] }];
+            row(span, SpanConfig { placed, ..SpanConfig::default() })
         };
-        Arc::new(Wishes::of_rows(&self.cluster.ahead.read().iter().map(row).collect::<Vec<_>>()))
+        let (ahead_spans, confined_spans) = (self.cluster.ahead.read(), self.cluster.confined.read());
+        let rows: Vec<_> = ahead_spans.iter().map(ahead).chain(confined_spans.iter().enumerate().map(confined)).collect();
+        Arc::new(Wishes::of_rows(&rows))
     }
 
     fn removals(&self) -> u64 {
@@ -548,6 +560,10 @@ impl RangeHost for Host {
 }
 
 impl Directory for Host {
+    fn scarce_room(&self) -> Option<u64> {
+        None
+    }
+
     fn first_range(&self) -> Option<Arc<RangeDescriptor>> {
         self.cluster.ranges.read().get(&RangeId(1)).map(|r| r.descriptor.read().clone())
     }

@@ -148,6 +148,8 @@ struct Plan {
     skew: bool,
     /// Each transaction counts as a large one: intents always, and stretch by stretch resolved.
     large: bool,
+    /// Some keys are confined, so most transactions commit at a detached anchor.
+    confined: bool,
 }
 
 async fn run(seed: u64, plan: Plan) {
@@ -168,6 +170,10 @@ async fn run(seed: u64, plan: Plan) {
     let config = Config { proposal_bytes_max: if plan.large { 0 } else { config.proposal_bytes_max }, ..config };
     let (cluster, kvs) = solo::Cluster::start(Arc::new(MemoryEngine::new()), nodes, plan.replicas, &entropy, config);
     cluster.set_apply_delay(Some(Duration::from_millis(rng.random_range(1..6))));
+    if plan.confined {
+        // The first span starts at a key that is written, the second at one that is not.
+        cluster.set_confined([Span::new(key(1), key(2)), Span::new(Span::point(key(2)).end, key(KEYS))]);
+    }
     for at in [2, 0, 1, 3] {
         if rng.random_bool(0.7) {
             kvs[0].split_at(key(at)).await.unwrap();
@@ -405,26 +411,67 @@ fn seeds(plan: impl Fn() -> Plan, from: u64, count: u64) {
 
 #[test]
 fn one_node() {
-    seeds(|| Plan { nodes: 1, replicas: 1, clients: 6, txns: 12, faults: false, kill: false, skew: false, large: false }, 0, 30);
+    seeds(
+        || Plan { nodes: 1, replicas: 1, clients: 6, txns: 12, faults: false, kill: false, skew: false, large: false, confined: false },
+        0,
+        30,
+    );
 }
 
 #[test]
 fn one_node_whose_lease_fails() {
-    seeds(|| Plan { nodes: 1, replicas: 1, clients: 6, txns: 12, faults: true, kill: false, skew: true, large: false }, 1000, 30);
+    seeds(
+        || Plan { nodes: 1, replicas: 1, clients: 6, txns: 12, faults: true, kill: false, skew: true, large: false, confined: false },
+        1000,
+        30,
+    );
 }
 
 #[test]
 fn several_nodes_with_skewed_clocks() {
-    seeds(|| Plan { nodes: 4, replicas: 3, clients: 8, txns: 10, faults: false, kill: false, skew: true, large: false }, 2000, 30);
+    seeds(
+        || Plan { nodes: 4, replicas: 3, clients: 8, txns: 10, faults: false, kill: false, skew: true, large: false, confined: false },
+        2000,
+        30,
+    );
 }
 
 #[test]
 fn several_nodes_with_every_fault() {
-    seeds(|| Plan { nodes: 4, replicas: 3, clients: 8, txns: 10, faults: true, kill: true, skew: true, large: false }, 3000, 60);
+    seeds(
+        || Plan { nodes: 4, replicas: 3, clients: 8, txns: 10, faults: true, kill: true, skew: true, large: false, confined: false },
+        3000,
+        60,
+    );
 }
 
 #[test]
 fn more_than_one_proposal_carries() {
-    seeds(|| Plan { nodes: 1, replicas: 1, clients: 6, txns: 12, faults: true, kill: false, skew: true, large: true }, 4000, 8);
-    seeds(|| Plan { nodes: 4, replicas: 3, clients: 8, txns: 10, faults: true, kill: true, skew: true, large: true }, 5000, 16);
+    seeds(
+        || Plan { nodes: 1, replicas: 1, clients: 6, txns: 12, faults: true, kill: false, skew: true, large: true, confined: false },
+        4000,
+        8,
+    );
+    seeds(
+        || Plan { nodes: 4, replicas: 3, clients: 8, txns: 10, faults: true, kill: true, skew: true, large: true, confined: false },
+        5000,
+        16,
+    );
+}
+
+#[test]
+fn detached_anchors_with_every_fault() {
+    let plan = |nodes, replicas, kill| Plan {
+        nodes,
+        replicas,
+        clients: 8,
+        txns: 10,
+        faults: true,
+        kill,
+        skew: true,
+        large: false,
+        confined: true,
+    };
+    seeds(|| plan(1, 1, false), 6000, 10);
+    seeds(|| plan(4, 3, true), 7000, 50);
 }

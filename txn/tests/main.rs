@@ -4,6 +4,7 @@ mod backup;
 mod basics;
 mod bulk;
 mod column_scans;
+mod confined_keys;
 mod constraint_reads;
 mod counters;
 mod disk_reads;

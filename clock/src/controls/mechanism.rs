@@ -84,6 +84,12 @@ pub enum Mechanism {
     UnsentCounts,
     /// A call waits while its node confirms the lease. Off: it times out, however long the request needs.
     LeaseProbes,
+    /// Below SERIALIZABLE, an insert waits for the writer of the row that has its unique key. Off: a taken key is the final answer.
+    KeyWriters,
+    /// A writer removes the index entries that the row's companion lists. Off: those that it computes.
+    IndexCompanions,
+    /// A transaction with several confinements commits by its record alone, at a public key. Off: it stages, at a written key.
+    DetachedAnchors,
 }
 
 impl Mechanism {
@@ -126,6 +132,9 @@ impl Mechanism {
         Mechanism::Copysets,
         Mechanism::UnsentCounts,
         Mechanism::LeaseProbes,
+        Mechanism::KeyWriters,
+        Mechanism::IndexCompanions,
+        Mechanism::DetachedAnchors,
     ];
 
     /// All of them.

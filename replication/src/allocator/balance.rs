@@ -113,7 +113,7 @@ impl Stores {
     }
 
     pub(super) fn is_nearly_full(&self, node: NodeId) -> bool {
-        self.test_space(node, |available, reserve, capacity| available <= (reserve / 2).max(capacity / 20)).unwrap_or(false)
+        self.by_node.get(&node).is_some_and(StoreUsage::is_nearly_full)
     }
 
     /// Whether the node refuses writes, or soon will.

@@ -632,6 +632,12 @@ impl Directory for Registry {
     fn node_count(&self) -> usize {
         self.table.lock().count()
     }
+
+    fn scarce_room(&self) -> Option<u64> {
+        let mut usages = self.table.lock().usages();
+        usages.retain(|node, usage| usage.is_nearly_full() && self.node(*node).is_some_and(|node| node.live));
+        usages.values().filter_map(|usage| usage.available).min()
+    }
 }
 
 impl fmt::Debug for Registry {

@@ -134,8 +134,12 @@ impl SpanConfig {
 
     /// Whether a replica may be there at all.
     pub fn allows(&self, place: &Locality) -> bool {
-        let bans = self.placed.iter().filter(|share| share.replicas == 0);
-        bans.flat_map(|share| &share.constraints).all(|constraint| constraint.admits(place))
+        self.bans().all(|constraint| constraint.admits(place))
+    }
+
+    /// The constraints that every replica must meet. A span that has any is *confined*.
+    pub fn bans(&self) -> impl Iterator<Item = &Constraint> {
+        self.placed.iter().filter(|share| share.replicas == 0).flat_map(|share| &share.constraints)
     }
 
     /// Whether `other` wants the same of its ranges, so that no border is needed between the two.

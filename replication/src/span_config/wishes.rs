@@ -70,6 +70,12 @@ impl Wishes {
         before.filter(|(_, config)| key < &config.end[..]).map_or(&self.none, |(_, config)| config)
     }
 
+    /// The start of the confined span that contains `key`, if there is one.
+    pub fn confined_start(&self, key: &[u8]) -> Option<&Key> {
+        let (start, config) = self.by_start.range::<[u8], _>((Bound::Unbounded, Bound::Included(key))).next_back()?;
+        (key < &config.end[..] && config.bans().next().is_some()).then_some(start)
+    }
+
     /// What is wanted right below `key`.
     fn below(&self, key: &[u8]) -> &SpanConfig {
         let before = self.by_start.range::<[u8], _>((Bound::Unbounded, Bound::Excluded(key))).next_back();

@@ -343,6 +343,11 @@ impl Context {
         if wished == 0 { self.config.range_max_bytes } else { wished }
     }
 
+    /// Whether the rows of the range with `span` are confined. All nodes learn a range's boundaries, so those must not be keys of such rows.
+    pub(crate) fn is_confined(&self, span: &meridian_storage::Span) -> bool {
+        self.wishes.read().confined_start(&span.start).is_some()
+    }
+
     /// Up to which size two ranges at `key` become one.
     pub(crate) fn merge_limit(&self, key: &[u8]) -> u64 {
         self.size_limit(key) / MERGE_BYTES_PART

@@ -104,7 +104,7 @@ use crate::api::{
 };
 use crate::consistency::ChecksumReport;
 use crate::liveness::Peers;
-use crate::load_pattern::{LoadPattern, classify_load};
+use crate::load_pattern::{LoadPattern, classify_load, shortened};
 use crate::span_config::Wishes;
 use crate::transport::Transport;
 use arrivals::Arrivals;
@@ -451,7 +451,11 @@ impl RangeAdmin for Store {
 
     fn load_shape(&self, range: RangeId) -> Option<LoadPattern> {
         let handle = self.handle(range)?;
-        classify_load(&handle.heat.notes(), &handle.descriptor().span)
+        let (requests, span) = (handle.heat.notes(), &handle.descriptor().span);
+        match classify_load(&requests, span)? {
+            LoadPattern::Halves(key) if self.ctx.is_confined(span) => Some(LoadPattern::Halves(shortened(&key, &requests, span))),
+            pattern => Some(pattern),
+        }
     }
 
     async fn change_replicas(&self, range: RangeId, add: Option<NodeId>, remove: Option<NodeId>) -> Result<(), AdminError> {

@@ -111,5 +111,5 @@ fn middle_key(ctx: &Context, span: &Span, most: u64) -> Result<Option<Key>, Stor
     if mvcc::stored_bytes(&*ctx.engine, span)? <= most {
         return Ok(None);
     }
-    mvcc::split_key(&*ctx.engine, span)
+    if ctx.is_confined(span) { mvcc::short_split_key(&*ctx.engine, span) } else { mvcc::split_key(&*ctx.engine, span) }
 }

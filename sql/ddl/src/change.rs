@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 
+use crate::catalog::companion::CompanionState;
 use crate::catalog::descriptor::{Oid, StorageOption};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::store::Descriptor;
@@ -30,6 +31,8 @@ pub enum Change<'a> {
     Publish { table: Oid, index: u32 },
     /// An index disagrees with its table.
     Invalidate { table: Oid, index: u32 },
+    /// An index gets a companion, or that is complete.
+    Companion { table: Oid, index: u32, state: CompanionState },
     /// Filling an index has failed.
     RemoveUnfilled { table: Oid, index: u32 },
     /// A statement has named the `xmin` of a table. `initial`: that of its present rows.
@@ -89,6 +92,7 @@ impl DdlRun<'_> {
             Change::Renumber { table, index, id } => self.renumber_index(table, index, id)?,
             Change::Publish { table, index } => self.publish_index(table, index),
             Change::Invalidate { table, index } => self.invalidate_index(table, index),
+            Change::Companion { table, index, state } => self.set_companion(table, index, state),
             Change::RemoveUnfilled { table, index } => self.remove_unfilled_index(table, index),
             Change::MarkPadded { table } => Box::pin(self.conform_padded_columns(table)).await?,
             Change::Codebook(table, change) => Box::pin(self.change_codebook(table, change)).await?,

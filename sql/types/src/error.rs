@@ -1,8 +1,11 @@
 //! Errors as PostgreSQL reports them.
 
+mod row_values;
+
 use std::fmt;
 
 use meridian_txn_error::KvError;
+pub use row_values::{RowDetail, RowValues};
 
 /// A five-character SQLSTATE: PostgreSQL 15's (appendix A), or one that procedural code has thought up.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -106,6 +109,8 @@ pub struct SqlError {
 pub struct ErrorFields {
     /// `D`
     pub detail: Option<String>,
+    /// A `D` with values of rows. The session moves it to `detail` for a role that may read them.
+    pub row_detail: Option<RowDetail>,
     /// `H`
     pub hint: Option<String>,
     /// `P`: 1-based character offset in the statement.

@@ -19,7 +19,7 @@ pub(crate) use cipher::FileCipher;
 pub(crate) use header::HEADER_BYTES;
 pub use inventory::{StoreFile, store_files};
 pub use keyring::{KeyId, Keyring};
-pub use temporary_file::{TemporaryFile, encrypt_temporary_files};
+pub use temporary_file::TemporaryFile;
 
 /// The size of store keys and file keys.
 pub const KEY_BYTES: usize = 32;

@@ -1,26 +1,18 @@
-//! A temporary file whose key exists only in memory.
+//! An encrypted temporary file whose key exists only in memory. So no disk ever has the rows of an encrypted store or of a confined table.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
 use std::os::unix::fs::FileExt;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::cipher::{FileCipher, random_key};
 
 const WRITE_BUFFER_BYTES: usize = 256 << 10;
 
-static IS_ENCRYPTING: AtomicBool = AtomicBool::new(false);
-
-/// Has every later [`TemporaryFile`] of this process encrypt.
-pub fn encrypt_temporary_files() {
-    IS_ENCRYPTING.store(true, Ordering::Relaxed);
-}
-
 /// Writes go to the end of the file. Reads have a position of their own.
 #[derive(Debug)]
 pub struct TemporaryFile {
     file: File,
-    cipher: Option<FileCipher>,
+    cipher: FileCipher,
     length: u64,
     read_position: u64,
     /// Set while a write is incomplete: another one would use the same counters for other text.
@@ -30,7 +22,7 @@ pub struct TemporaryFile {
 impl TemporaryFile {
     /// Takes over an empty file.
     pub fn new(file: File) -> io::Result<Self> {
-        let cipher = IS_ENCRYPTING.load(Ordering::Relaxed).then(|| FileCipher::new(&random_key()?)).transpose()?;
+        let cipher = FileCipher::new(&random_key()?)?;
         Ok(TemporaryFile { file, cipher, length: 0, read_position: 0, has_failed: false })
     }
 
@@ -47,7 +39,7 @@ impl TemporaryFile {
     /// Fills `buffer` from `offset` on.
     pub fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
         self.file.read_exact_at(buffer, offset)?;
-        self.cipher.as_ref().map_or(Ok(()), |cipher| cipher.apply(offset, buffer))
+        self.cipher.apply(offset, buffer)
     }
 }
 
@@ -56,17 +48,12 @@ impl Write for TemporaryFile {
         if std::mem::replace(&mut self.has_failed, true) {
             return Err(io::Error::other("an earlier write has failed"));
         }
-        let written = match &self.cipher {
-            None => self.file.write_all_at(data, self.length).map(|()| data.len())?,
-            Some(cipher) => {
-                let mut encrypted = data[..data.len().min(WRITE_BUFFER_BYTES)].to_vec();
-                cipher.apply(self.length, &mut encrypted)?;
-                self.file.write_all_at(&encrypted, self.length).map(|()| encrypted.len())?
-            }
-        };
-        self.length += written as u64;
+        let mut encrypted = data[..data.len().min(WRITE_BUFFER_BYTES)].to_vec();
+        self.cipher.apply(self.length, &mut encrypted)?;
+        self.file.write_all_at(&encrypted, self.length)?;
+        self.length += encrypted.len() as u64;
         self.has_failed = false;
-        Ok(written)
+        Ok(encrypted.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -80,5 +67,21 @@ impl Read for TemporaryFile {
         self.read_exact_at(&mut buffer[..bytes], self.read_position)?;
         self.read_position += bytes as u64;
         Ok(bytes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_disk_does_not_have_the_text() {
+        let (stored, text) = (tempfile::NamedTempFile::new().unwrap(), b"a row that is confined to its region");
+        let mut file = TemporaryFile::new(stored.reopen().unwrap()).unwrap();
+        file.write_all(text).unwrap();
+        assert_ne!(std::fs::read(stored.path()).unwrap(), text);
+        let mut read = Vec::new();
+        file.read_to_end(&mut read).unwrap();
+        assert_eq!(read, text);
     }
 }

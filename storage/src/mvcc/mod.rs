@@ -49,7 +49,7 @@ pub use format::{engine_bound, engine_span};
 pub use intent_cursor::{IntentReading, find_intent, scan_with_intents};
 pub use key_prefixes::KeyPrefixes;
 pub use spill::{IntentHead, SequencedIntent, SpillBatch};
-pub use split_key::{split_key, stored_bytes};
+pub use split_key::{short_split_key, split_key, stored_bytes};
 
 /// The id of one attempt of a transaction; a restart takes a new one (C1). Unique in the cluster for ever.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize)]

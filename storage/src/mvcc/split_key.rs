@@ -9,6 +9,8 @@ use crate::key::{Key, Span, bucket_of, prefix_end};
 const KEY_BYTES: usize = 256;
 /// The search ends when a half is off by less than one part in this many.
 const TOLERANCE: u64 = 16;
+/// A short split key leaves each side at least one part in this many.
+const SMALLEST_SHARE: u64 = 8;
 
 /// About how many bytes `span` takes, with its old versions and its intents.
 pub fn stored_bytes(engine: &dyn Engine, span: &Span) -> Result<u64> {
@@ -28,6 +30,25 @@ pub fn split_key(engine: &dyn Engine, span: &Span) -> Result<Option<Key>> {
         }
     }
     Ok(Some(key))
+}
+
+/// [`split_key`] for rows whose keys must stay private: the shortest prefix that leaves each side a fair share of the bytes. If only a whole key
+/// does, any shorter one that has stored keys on both sides.
+pub fn short_split_key(engine: &dyn Engine, span: &Span) -> Result<Option<Key>> {
+    let (Some(key), Some(first)) = (split_key(engine, span)?, first_key(engine, span)?) else { return Ok(None) };
+    let (total, mut uneven) = (stored_bytes(engine, span)?, None);
+    let shortest = bucket_of(&key).map_or(1, <[u8]>::len);
+    for candidate in (shortest..key.len().min(KEY_BYTES)).flat_map(|length| [key.slice(..length), prefix_end(&key[..length])]) {
+        if candidate <= first || candidate >= span.end || first_key(engine, &Span::new(candidate.clone(), span.end.clone()))?.is_none() {
+            continue;
+        }
+        let below = stored_bytes(engine, &Span::new(span.start.clone(), candidate.clone()))?;
+        if below.min(total.saturating_sub(below)) >= total / SMALLEST_SHARE {
+            return Ok(Some(candidate));
+        }
+        uneven = Some(candidate);
+    }
+    Ok(uneven.or(Some(key)))
 }
 
 /// A stored key of `span`, but not the first, before which about half of its bytes lie.
@@ -118,6 +139,18 @@ mod tests {
             (1..=if n < 100 { 9 } else { 1 }).for_each(|ts| put_version(&mut batch, &key(n), Timestamp::from_raw(ts), AttemptId(1), None));
         }
         assert_splits_near(&batch, 110);
+    }
+
+    #[test]
+    fn a_short_split_key_holds_no_value() {
+        let (engine, mut batch) = (MemoryEngine::new(), Batch::new());
+        for n in 0..1000u32 {
+            let key = format!("table/{:03}-{n}@clinic.example", n * 37 % 1000);
+            put_version(&mut batch, key.as_bytes(), Timestamp::from_raw(1), AttemptId(1), None);
+        }
+        engine.apply(&batch).unwrap();
+        let found = short_split_key(&engine, &Span::all()).unwrap().unwrap();
+        assert!(["table/4", "table/5"].iter().any(|expected| found == expected.as_bytes()), "{found:?}");
     }
 
     #[test]

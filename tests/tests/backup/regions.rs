@@ -1,5 +1,7 @@
 //! Localities in backups and dumps, and rows that must stay in a region.
 
+use meridian_tests::process::next_port;
+
 use super::*;
 
 const MARKERS: [(&str, &str); 2] = [("eu", "Qz7-in-Lisbon"), ("us", "Xk2-at-Denver")];
@@ -131,4 +133,40 @@ fn an_ordinary_dump_has_the_region_column_if_a_definition_needs_it() -> Result<(
     sql(&server, "plain", &[&format!("\\i {}", script.display())])?;
     ensure!(sql(&server, "plain", &["INSERT INTO t VALUES (2)", "SELECT * FROM homes ORDER BY id"])? == "1|eu\n2|eu");
     Ok(())
+}
+
+#[test]
+fn the_dump_of_a_confined_table_loads_only_where_it_stays_confined() -> Result<()> {
+    let scratch = Scratch::new("dump-confined")?;
+    let server = Server::start_ready(options(&scratch, "node", next_port()?).flag("--locality", "region=eu"))?;
+    let create = |name: &str, rest: &str| sql(&server, "defaultdb", &[&format!("CREATE DATABASE {name} {rest}")]);
+    let load = |from: &str, into: &str| {
+        let script = scratch.path().join("dump.sql");
+        std::fs::write(&script, dump(&server, from, None)?.join("\n"))?;
+        sql(&server, into, &[&format!("\\i {}", script.display())])
+    };
+
+    ["shop", "confined"].into_iter().try_for_each(|name| create(name, "PRIMARY REGION eu PLACEMENT RESTRICTED").map(drop))?;
+    create("open", "PRIMARY REGION eu")?;
+    sql(&server, "shop", &["CREATE TABLE t (id int PRIMARY KEY) LOCALITY REGIONAL BY ROW", "INSERT INTO t VALUES (1)"])?;
+    ensure_fails(load("shop", "open"), "PLACEMENT RESTRICTED")?;
+    load("shop", "confined")?;
+    let questions = ["SELECT id, crdb_region FROM t", "SHOW CREATE TABLE t"];
+    assert_eq!(sql(&server, "confined", &questions)?, sql(&server, "shop", &questions)?);
+
+    ["zones", "copy"].into_iter().try_for_each(|name| create(name, "").map(drop))?;
+    let schema = [
+        "CREATE TABLE t (id int PRIMARY KEY)",
+        "ALTER TABLE t CONFIGURE ZONE USING constraints = '[+region=eu]'",
+        "CREATE TABLE event (id int PRIMARY KEY) PARTITION BY LIST (id)",
+        "CREATE TABLE event_eu PARTITION OF event FOR VALUES IN (1)",
+        "ALTER PARTITION event_eu OF TABLE event CONFIGURE ZONE USING constraints = '[+region=eu]'",
+    ];
+    sql(&server, "zones", &schema)?;
+    load("zones", "copy")?;
+    for object in ["TABLE t", "PARTITION event_eu OF TABLE event"] {
+        let zone = sql(&server, "copy", &[&format!("SHOW ZONE CONFIGURATION FROM {object}")])?;
+        ensure!(zone.contains("+region=eu"), "{object}: {zone}");
+    }
+    ensure_same(&dump(&server, "copy", None)?, &dump(&server, "zones", None)?)
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use meridian_tests::differential::client::Client;
-use meridian_tests::process::{Scratch, Server, port, wait_until};
+use meridian_tests::process::{Scratch, Server, next_port, port, wait_until};
 
 use super::fixtures::{ensure_slot_delivers_once, restore_backup, start_upgraded, unpack_encrypted_store, unpack_store};
 use super::{answers_as_released, ensure_no_findings, same, sql};
@@ -67,6 +67,32 @@ fn the_stopped_store_opens_whole() -> Result<()> {
     let is_as_released = identity.contains("\nformat 3\n") && identity.contains("\nversion 10\n");
     ensure!(is_as_released, "the released binary can no longer open the store:\n{identity}");
     Ok(())
+}
+
+/// At version 10 an index has no companion, so a delete from another time zone leaves its entry behind.
+#[test]
+fn the_upgrade_builds_index_companions_and_removes_orphaned_entries() -> Result<()> {
+    let (scratch, sql_port) = (Scratch::new("1b254b77-companions")?, next_port()?);
+    let options = unpack_store(RELEASE, "stopped", &scratch, sql_port)?;
+    let server = Server::start_ready(options.clone())?;
+    let in_zone = |zone: &str, statement: &str| sql(sql_port, &format!("SET timezone = '{zone}'; {statement}"));
+    let entries = || sql(sql_port, "SET enable_seqscan = off; SELECT count(*) FROM days WHERE day_of(at) = '2024-01-01'");
+    let ensure_entries = |count: &str| entries().and_then(|found| same(found.lines().last().unwrap_or_default(), count, "the entries"));
+    sql(sql_port, "CREATE FUNCTION day_of(at timestamptz) RETURNS date IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN at::date; END'")?;
+    sql(sql_port, "CREATE TABLE days (id int PRIMARY KEY, at timestamptz); CREATE INDEX ON days (day_of(at))")?;
+    in_zone("UTC", "INSERT INTO days SELECT generate_series(1, 3000), '2024-01-01 20:00+00'")?;
+    in_zone("Asia/Tokyo", "DELETE FROM days WHERE id <= 1000")?;
+    ensure_entries("3000")?;
+    drop(server);
+
+    let server = start_upgraded(options)?;
+    let job = "SELECT status FROM meridian_jobs WHERE description LIKE 'version 11:%'";
+    let is_migrated =
+        || entries().is_ok_and(|found| found.ends_with("2000")) && sql(sql_port, job).is_ok_and(|status| status == "succeeded");
+    wait_until("the migration", LIMIT, is_migrated)?;
+    in_zone("Asia/Tokyo", "DELETE FROM days WHERE id <= 2000")?;
+    ensure_entries("1000")?;
+    ensure_no_findings(&server)
 }
 
 #[test]

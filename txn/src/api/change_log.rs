@@ -106,8 +106,12 @@ impl PolledCommits {
 pub trait ChangeStore: Send + Sync {
     /// A position at or above that of every transaction whose commit this node can know of.
     fn position_now(&self) -> Timestamp;
-    /// How long pieces stay at least, unless they are removed.
+    /// How long versions can be held back. Pieces stay at least as long, unless they are removed.
     fn retention(&self) -> Duration;
+    /// Tells this node that the change log neither has nor will get a transaction below `position`. Only older pieces expire.
+    fn note_oldest_position(&self, position: Timestamp);
+    /// The bytes that the fullest disk of the cluster still takes, if one is nearly full.
+    fn scarce_room(&self) -> Option<u64>;
     /// The transactions above the position `after`, and up to `until` at most. It waits until that is past, and pushes no writer.
     /// Leaseholders forget those up to `after`, so the caller must have stored them.
     async fn poll_commits(&self, after: Timestamp, until: Timestamp) -> Result<PolledCommits, KvError>;

@@ -447,6 +447,9 @@ pub trait KvTxn: Send {
         let _ = span;
         Ok(None)
     }
+    /// Those of `rows` that another transaction has locked in order to write them, or has written `since`. It takes no lock and does not wait.
+    /// Below cluster version 11 it returns all of them.
+    async fn changing_rows(&mut self, rows: &[Key], since: super::ChangedSince) -> Result<Vec<Key>, KvError>;
     /// Marks the present state of the write buffer.
     fn savepoint(&mut self) -> Savepoint;
     /// Restores the write buffer to the mark exactly. The mark stays usable. Reads made since then still count.

@@ -19,7 +19,7 @@ impl Gateway {
             return Err(KvError::TimestampOutOfRange(format!("cannot read at {}: it is in the future", export.at)));
         }
         self.check_kept(export.oldest(), begun)?;
-        let (header, mut part) = (Header { attempt: next_attempt(self, begun), read_ts: export.at }, export.clone());
+        let (header, mut part) = (Header::new(next_attempt(self, begun), export.at), export.clone());
         let request = |route: &Route| {
             part.span.end = export.span.end.clone().min(route.span.end.clone());
             Request::Export(part.clone())
@@ -38,7 +38,7 @@ impl Gateway {
     /// See `Kv::led_spans`.
     pub(crate) async fn led_spans(&self, changes: Option<(Timestamp, Timestamp)>) -> Vec<(Span, bool)> {
         let begun = snapshot(&self.clock);
-        let header = Header { attempt: next_attempt(self, begun), read_ts: changes.map_or(begun, |(_, at)| at) };
+        let header = Header::new(next_attempt(self, begun), changes.map_or(begun, |(_, at)| at));
         let after = changes.filter(|(_, at)| *at <= begun).map(|(after, _)| after);
         self.router.leaseholders().led_spans(&header, after).await
     }
@@ -48,7 +48,7 @@ impl Gateway {
         let mut highest = Timestamp::ZERO;
         while let Some((first, _)) = entries.first() {
             let now = snapshot(&self.clock);
-            let (header, mut sent) = (Header { attempt: next_attempt(self, now), read_ts: now }, 0);
+            let (header, mut sent) = (Header::new(next_attempt(self, now), now), 0);
             let request = |route: &Route| {
                 let mut bytes = 0;
                 let fits = |(key, value): &&(Key, Option<Bytes>)| {

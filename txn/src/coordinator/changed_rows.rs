@@ -64,7 +64,7 @@ impl Txn {
 
     /// The newest version of `key` that is no later than `until`. The read is not recorded.
     pub(super) async fn version_at(&mut self, key: Key, until: Timestamp) -> Result<PointReply, KvError> {
-        let (router, header) = (self.gateway.router.clone(), Header { attempt: self.attempt, read_ts: until });
+        let (router, header) = (self.gateway.router.clone(), Header::new(self.attempt, until));
         self.waited(router.distance_of(&key));
         let get = |keys: Vec<Key>| Request::Get { gets: keys.into_iter().map(|key| PointGet { key, lock: None }).collect() };
         let keys = [key];
@@ -100,7 +100,7 @@ impl Txn {
     async fn check_markers(&mut self, keys: &[Key], until: Timestamp) -> Result<(), KvError> {
         let Some(first) = keys.first().filter(|_| !controls::off(Control::MovedRows)) else { return Ok(()) };
         let markers: Vec<Key> = keys.iter().map(|key| move_marker(key)).collect();
-        let (router, header) = (self.gateway.router.clone(), Header { attempt: self.attempt, read_ts: until });
+        let (router, header) = (self.gateway.router.clone(), Header::new(self.attempt, until));
         self.waited(router.distance_of(first));
         let get = |keys: Vec<Key>| Request::Get { gets: keys.into_iter().map(|key| PointGet { key, lock: None }).collect() };
         for response in self.guarded(pin!(router.ask_all(&markers, &header, &get))).await? {

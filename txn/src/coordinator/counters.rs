@@ -67,12 +67,12 @@ async fn grant(gateway: &Gateway, taker: AttemptId, counted: Counted, trips: Tri
 
 fn new_header(gateway: &Arc<Gateway>) -> Header {
     let now = snapshot(&gateway.clock);
-    Header { attempt: next_attempt(gateway, now), read_ts: now }
+    Header::new(next_attempt(gateway, now), now)
 }
 
 /// Gives the last `unused` numbers of a grant back. Whether that comes in time nobody needs to know.
 pub(crate) async fn give_back(gateway: &Arc<Gateway>, key: &Key, grant: &Grant, unused: u64) {
-    let header = Header { attempt: grant.taker, read_ts: gateway.clock.now().latest };
+    let header = Header::new(grant.taker, gateway.clock.now().latest);
     if let Err(error) = gateway.router.ask(key, &header, &Request::GiveBack { key: key.clone(), unused }).await {
         tracing::debug!(%error, unused, "numbers that nobody uses are lost");
     }

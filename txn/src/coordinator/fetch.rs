@@ -103,7 +103,7 @@ impl Txn {
             wanted.push(want);
         }
         for (read_ts, wanted) in ingested {
-            Box::pin(self.send_points(Header { attempt: self.attempt, read_ts }, wanted, &mut results)).await?;
+            Box::pin(self.send_points(Header::new(self.attempt, read_ts), wanted, &mut results)).await?;
         }
         self.send_points(self.header(), wanted, &mut results).await?;
         Ok(results)
@@ -357,7 +357,7 @@ impl Txn {
             return self.reads.renew_relied(at);
         }
         let router = &self.gateway.router;
-        let header = Header { attempt: self.attempt, read_ts: at };
+        let header = Header::new(self.attempt, at);
         let known = match router.leaseholders().serving(&whole.key) {
             Some(state) => router.leaseholders().try_known(&state, &header, &whole.key),
             None => router.point_near(&whole.key, &header).and_then(|(_, version)| version),

@@ -15,7 +15,7 @@ use crate::router::{Backoff, SendError, unexpected};
 pub(crate) async fn fill(gateway: &Arc<Gateway>, since: Timestamp, entries: &[(Key, Bytes)]) -> Result<Vec<usize>, KvError> {
     let (router, now) = (&gateway.router, snapshot(&gateway.clock));
     gateway.check_kept(since, since)?;
-    let header = Header { attempt: next_attempt(gateway, now), read_ts: now };
+    let header = Header::new(next_attempt(gateway, now), now);
     let (mut left_out, mut highest, mut backoff) = (Vec::new(), Timestamp::ZERO, None);
     let mut pending: Vec<usize> = (0..entries.len()).collect();
     loop {

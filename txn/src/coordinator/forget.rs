@@ -48,7 +48,7 @@ impl Gateway {
 
     async fn forget(&self, records: Vec<(Key, AttemptId)>) {
         let Some((_, attempt)) = records.first() else { return };
-        let header = Header { attempt: *attempt, read_ts: Timestamp::ZERO };
+        let header = Header::new(*attempt, Timestamp::ZERO);
         let mut of_anchor: BTreeMap<Key, Vec<AttemptId>> = BTreeMap::new();
         records.into_iter().for_each(|(anchor, attempt)| of_anchor.entry(anchor).or_default().push(attempt));
         let anchors: Vec<Key> = of_anchor.keys().cloned().collect();

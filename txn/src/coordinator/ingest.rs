@@ -15,6 +15,7 @@ use futures::future::join_all;
 use meridian_clock::Timestamp;
 use meridian_clock::memory::Charge;
 use meridian_clock::thresholds::INGEST_RANGE_BYTES;
+use meridian_storage::key::separator;
 use meridian_storage::mvcc::AttemptId;
 use meridian_storage::{Key, Span, Version};
 use tokio::sync::oneshot;
@@ -80,7 +81,12 @@ impl Txn {
         let load = self.new_storage.loads.get_mut(prefix).ok_or_else(not_running)?;
         let floor = load.owner.0.next();
         let batches = load.wait_for_batches(BATCHES_IN_FLIGHT - 1).await?;
-        batches.split_if_due(&gateway, prefix, first, bytes, floor).await;
+        // All nodes learn a boundary, so it must not be the key of a confined row.
+        let is_confined = [first, last].iter().any(|key| gateway.router.span_configs().confined_start(key).is_some());
+        let boundary = if is_confined { separator(first, last) } else { first.clone() };
+        if !is_confined || boundary != *last {
+            batches.split_if_due(&gateway, prefix, &boundary, bytes, floor).await;
+        }
         let (mut answer, answered) = oneshot::channel();
         batches.in_flight.push_back(answered);
         self.gateway.router.tasks.spawn(async move {
@@ -173,8 +179,7 @@ impl Gateway {
                 parts.push((route, part));
                 rest = behind;
             }
-            let (header, mut sends, mut again) =
-                (Header { attempt: writer, read_ts: snapshot(&self.clock).max(floor) }, Vec::new(), Vec::new());
+            let (header, mut sends, mut again) = (Header::new(writer, snapshot(&self.clock).max(floor)), Vec::new(), Vec::new());
             for (route, part) in &parts {
                 sends.push(router.send(route, &header, Request::Load { entries: part.to_vec() }));
             }

@@ -512,6 +512,13 @@ impl KvTxn for Txn {
         self.settle(outcome)
     }
 
+    async fn changing_rows(&mut self, rows: &[Key], since: crate::api::ChangedSince) -> Result<Vec<Key>, KvError> {
+        self.accesses += 1;
+        self.check_open()?;
+        let outcome = self.find_changing_rows(rows, since).await;
+        self.settle(outcome)
+    }
+
     fn savepoint(&mut self) -> Savepoint {
         let savepoint = self.buffer.savepoint();
         self.recording.iter_mut().for_each(|recording| recording.records.savepoint(savepoint.0));

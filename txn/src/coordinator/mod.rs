@@ -43,6 +43,7 @@ mod bulk;
 mod change_records;
 mod changed_rows;
 mod commit;
+mod confined_keys;
 mod constraint_reads;
 mod count_queues;
 pub(crate) mod counters;
@@ -349,7 +350,8 @@ impl Txn {
     }
 
     fn header(&self) -> Header {
-        Header { attempt: self.attempt, read_ts: self.present.unwrap_or(self.read_ts) }
+        let is_query = self.unbroken_locks && self.gateway.router.all_know(meridian_storage::Version::WRITER_LOCKS);
+        Header { attempt: self.attempt, read_ts: self.present.unwrap_or(self.read_ts), is_query }
     }
 
     /// A snapshot of the present. T3: what an earlier statement has seen, it has too.

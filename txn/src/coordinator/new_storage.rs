@@ -77,7 +77,7 @@ impl Txn {
     pub(super) fn ingested_header(&self, key: &[u8], all: bool) -> Option<Header> {
         let (_, load) = longest_prefix(&self.new_storage.loads, key)?;
         let read_ts = if all || load.seq <= self.buffer.statement { load.highest } else { load.owner.0 };
-        Some(if Mechanism::IngestedReads.is_off() { self.header() } else { Header { attempt: self.attempt, read_ts } })
+        Some(if Mechanism::IngestedReads.is_off() { self.header() } else { Header::new(self.attempt, read_ts) })
     }
 
     /// The header for a plain read of `key`.

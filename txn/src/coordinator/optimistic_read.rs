@@ -121,7 +121,7 @@ impl Txn {
         if !keys.iter().all(|key| route.span.contains(key)) {
             return None;
         }
-        let header = Header { attempt: self.attempt, read_ts: self.read_ts.minus(CLOSED_SINCE) };
+        let header = Header::new(self.attempt, self.read_ts.minus(CLOSED_SINCE));
         let request = Request::Get { gets: keys.iter().map(|key| PointGet { key: (*key).clone(), lock: None }).collect() };
         let answer = timeout(NEARBY, router.read_in_region(&route, &header, &request)).await.ok()??;
         self.waited(Trips { nodes: 1, regions: 0 });

@@ -63,7 +63,7 @@ impl Txn {
     pub(super) fn start_page_write(&mut self, writes: Vec<(Key, Option<Bytes>)>, strength: LockStrength) -> Result<(), KvError> {
         writes.iter().try_for_each(|(key, value)| check_size(key.len() + value.as_ref().map_or(0, Bytes::len)))?;
         let (read, is_written) = (self.pages()?.read.take().ok_or_else(no_page)?, Arc::new(AtomicBool::new(false)));
-        let (span, header) = (read.span.clone(), Header { attempt: self.attempt, read_ts: read.valid_at });
+        let (span, header) = (read.span.clone(), Header::new(self.attempt, read.valid_at));
         self.pages()?.sent = Some((read, is_written.clone()));
         // A page that ends right behind its only row has no room for a fence, and counts as refused.
         if writes.first().is_some_and(|(first, _)| !span.contains(&fence_key(first, &header))) {

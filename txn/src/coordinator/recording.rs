@@ -1,7 +1,7 @@
 //! Brings a transaction's change records to the leaseholders.
 //!
 //! The last chunk travels with the commit: each piece with the write of its key, so a parallel commit that has all its intents has all its pieces.
-//! Earlier chunks are stored while the transaction runs.
+//! Earlier chunks are stored while the transaction runs. So is the last one if a written key is confined (`confined_keys`).
 
 use bytes::Bytes;
 use futures::future::try_join_all;
@@ -10,6 +10,7 @@ use meridian_clock::memory::{Charge, Level};
 use meridian_storage::Key;
 
 use super::change_records::ChangeRecords;
+use super::confined_keys::public_key_beside;
 use super::{Txn, check_size};
 use crate::api::change_log::PieceId;
 use crate::api::{ChangeStore, KvError};
@@ -73,7 +74,11 @@ impl Txn {
         while let length @ 1.. = records.unstored_bytes() {
             let (mut chunks, mut writes) = (Vec::new(), Vec::new());
             for start in (0..length).step_by(chunk_bytes).take(CHUNKS_AT_ONCE) {
-                let (chunk, pieces) = records.pack(start..length.min(start + chunk_bytes), self.attempt, None);
+                let (mut chunk, mut pieces) = records.pack(start..length.min(start + chunk_bytes), self.attempt, None);
+                for (listed, (stored, _)) in chunk.pieces.iter_mut().zip(&mut pieces) {
+                    stored.0 = public_key_beside(&self.gateway.router, &stored.0).await?;
+                    listed.0 = stored.0.clone();
+                }
                 sent.extend(chunk.pieces.iter().cloned());
                 writes.push(self.gateway.router.write_pieces(pieces.into_iter().map(|(id, bytes)| (id, Some(bytes))).collect()));
                 chunks.push(chunk);
@@ -93,7 +98,8 @@ impl Txn {
         }
         check_size(records.chunks.iter().flat_map(|chunk| &chunk.pieces).map(|(key, ..)| key.len() + PIECE_ID_BYTES).sum())?;
         let is_small = self.bulk.is_none() && records.unstored_bytes() <= self.chunk_bytes();
-        if is_small && records.placed_rows().all(|row| self.buffer.writes(row)) { Ok(()) } else { self.store_records().await }
+        let can_travel = is_small && records.placed_rows().all(|row| self.buffer.writes(row)) && !self.writes_confined_key();
+        if can_travel { Ok(()) } else { self.store_records().await }
     }
 
     /// Packs the remaining records for the commit's requests.

@@ -20,7 +20,7 @@ use tokio::task::JoinHandle;
 
 use super::Txn;
 use super::fetch::range_scan;
-use crate::api::{KvError, LOCK_CHECKS, LockStrength, RetryCause, Savepoint, Scan};
+use crate::api::{ChangedSince, KvError, LOCK_CHECKS, LockStrength, RetryCause, Savepoint, Scan};
 use crate::request::{ONE_PHASE_REACH, RangeScan, Request, Response};
 use crate::router::{Backoff, SendError, unexpected};
 
@@ -320,6 +320,23 @@ impl Txn {
             Ok(()) | Err(KvError::Retry { .. }) => Ok(all),
             Err(error) => Err(error),
         }
+    }
+
+    /// See `KvTxn::changing_rows`.
+    pub(super) async fn find_changing_rows(&mut self, rows: &[Key], since: ChangedSince) -> Result<Vec<Key>, KvError> {
+        let (router, header) = (self.gateway.router.clone(), self.header());
+        if !router.all_know(Version::WRITER_LOCKS) {
+            return Ok(rows.to_vec());
+        }
+        let routes = router.group(&rows.iter().collect::<Vec<_>>()).await?;
+        self.went(routes.iter().map(|(route, _)| route));
+        let since = if since == ChangedSince::Snapshot { header.read_ts } else { Timestamp::MAX };
+        let mut changing = Vec::new();
+        for response in router.ask_all(rows, &header, &|keys| Request::ChangingRows { keys, since }).await? {
+            let Response::ChangingRows(keys) = response else { return Err(unexpected(&response)) };
+            changing.extend(keys);
+        }
+        Ok(changing)
     }
 
     /// Sends a request to each range of `span`, about its part.

@@ -302,7 +302,7 @@ async fn set(gateway: &Arc<Gateway>, attempt: AttemptId, name: &[u8], keep: Opti
 
 /// The same in the lock table alone.
 async fn unlock(gateway: &Arc<Gateway>, attempt: AttemptId, name: &[u8], keep: Option<LockStrength>) -> Result<(), KvError> {
-    let (key, header) = (lock_key(name), Header { attempt, read_ts: Timestamp::ZERO });
+    let (key, header) = (lock_key(name), Header::new(attempt, Timestamp::ZERO));
     let outcome = gateway.router.ask(&key, &header, &Request::Unlock { key: key.clone(), keep }).await;
     gateway.router.registry.has_unlocked(attempt);
     outcome.map(|_| ())
@@ -314,7 +314,7 @@ async fn queue(gateway: &Arc<Gateway>, attempt: AttemptId, key: &Key, lock: Lock
     let mut backoff: Option<Backoff> = None;
     loop {
         let route = router.route(key).await?;
-        let header = Header { attempt, read_ts: gateway.clock.now().latest };
+        let header = Header::new(attempt, gateway.clock.now().latest);
         let asked = Instant::now();
         match router.send(&route, &header, Request::Get { gets: vec![PointGet { key: key.clone(), lock: Some(lock) }] }).await {
             Ok(Response::Points(_)) => return Ok(()),

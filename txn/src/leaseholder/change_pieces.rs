@@ -1,9 +1,11 @@
 //! Stores, reads and removes the pieces of recorded changes.
 //!
 //! A piece never changes, and counts only if a committed entry names it. So it needs neither an intent nor a latch. The change log removes the pieces
-//! that it has, and a gateway those of a failed transaction. What a crash leaves behind expires by the time at the start of its value.
+//! that it has, and a gateway those of a failed transaction. What a crash leaves behind expires by the time at the start of its value,
+//! once that is older than the whole change log.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -20,7 +22,7 @@ use crate::request::{Header, Refusal, Response};
 const TIME_BYTES: usize = size_of::<u64>();
 /// How often a node looks for expired pieces.
 const EXPIRE_EVERY: Duration = Duration::from_secs(6 * 3600);
-/// A piece outlives the retention by this time, which covers its transaction's run.
+/// Beside the retention, this time covers the run of a piece's transaction.
 const EXPIRY_MARGIN: Duration = Duration::from_secs(3 * 24 * 3600);
 /// Expired pieces that one proposal removes.
 const EXPIRED_MAX: usize = 4096;
@@ -35,6 +37,11 @@ impl Leaseholders {
     /// See `ChangeStore::retention`.
     pub(crate) fn change_retention(&self) -> Duration {
         self.gc_ttl.get().max(self.snapshot_age_max.get()).copied().unwrap_or_default()
+    }
+
+    /// See `ChangeStore::note_oldest_position`.
+    pub(crate) fn note_oldest_position(&self, position: Timestamp) {
+        self.oldest_position.store(position.as_raw(), Ordering::Relaxed);
     }
 
     pub(super) fn put_piece(&self, batch: &mut Batch, (key, attempt, number): &PieceId, bytes: &[u8]) {
@@ -74,7 +81,8 @@ impl Leaseholders {
     pub(crate) async fn expire_pieces(self: Arc<Self>) {
         loop {
             tokio::time::sleep(EXPIRE_EVERY).await;
-            let horizon = self.clock.now().earliest.minus(self.change_retention().saturating_add(EXPIRY_MARGIN));
+            let oldest = Timestamp::from_raw(self.oldest_position.load(Ordering::Relaxed)).min(self.clock.now().earliest);
+            let horizon = oldest.minus(self.change_retention().saturating_add(EXPIRY_MARGIN));
             let _stay = heavy::stay().await;
             for state in self.all() {
                 if let Err(error) = self.expire_pieces_of(&state, horizon).await {

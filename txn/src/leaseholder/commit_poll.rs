@@ -36,7 +36,7 @@ const REMOVAL: (Duration, usize) = (Duration::from_secs(1), 8192);
 impl Leaseholders {
     /// Polls the ranges that this node leads, and returns the spans that have answered.
     pub(crate) async fn poll_all(&self, after: Timestamp, until: Timestamp) -> (Vec<Span>, PolledCommits) {
-        let (header, mut all) = (&Header { attempt: NOBODY, read_ts: until }, PolledCommits::empty(until));
+        let (header, mut all) = (&Header::new(NOBODY, until), PolledCommits::empty(until));
         let (mut spans, mut polls) = (Vec::new(), Vec::new());
         for state in self.all().into_iter().filter(|state| self.host.get().is_some() && state.lease_at(until).is_ok()) {
             match span_without_entries(&state, until) {

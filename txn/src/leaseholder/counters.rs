@@ -467,7 +467,7 @@ impl Leaseholders {
     }
 
     fn try_extend(&self, state: &Arc<RangeState>, key: &Key) -> Result<Outcome, Blocked> {
-        let nobody = Header { attempt: NOBODY, read_ts: Timestamp::ZERO };
+        let nobody = Header::new(NOBODY, Timestamp::ZERO);
         let Latched { lease, latches, floor, newest } = self.latch_counter(state, &nobody, key, LockWait::NoWait)?;
         let counter = state.lock().counters.extend(key, latches.id());
         let (Some(counter), Some(newest)) = (counter, newest) else { return Ok(Outcome::Answer(Response::Done)) };

@@ -55,11 +55,13 @@ struct Holder {
     newest: Option<Newest>,
     /// Whether `KeyShare` and `Share` were granted by themselves. See [`LockTable::yield_to`].
     shared: [bool; 2],
+    /// A statement that writes has asked for the lock.
+    is_writer: bool,
 }
 
 impl Holder {
     fn new(attempt: AttemptId, strength: LockStrength, epoch: Timestamp, newest: Option<Newest>) -> Self {
-        Holder { attempt, strength, epoch, newest, shared: SHARED.map(|shared| shared == strength) }
+        Holder { attempt, strength, epoch, newest, shared: SHARED.map(|shared| shared == strength), is_writer: false }
     }
 }
 
@@ -323,7 +325,7 @@ impl LockTable {
         }
     }
 
-    /// Takes a lock that the holders allow, whoever waits.
+    /// Grants a lock that the holders allow, ahead of all waiting requests.
     pub fn acquire_past_waiters(&mut self, key: &Key, attempt: AttemptId, strength: LockStrength) -> Acquired {
         let acquired = self.acquire(key, attempt, strength, false);
         let Acquired::Conflict = acquired else { return acquired };
@@ -336,16 +338,33 @@ impl LockTable {
 
     /// Takes the lock of a key that nobody holds or waits for, in one search: most rows of a long scan need no more. What was read under the lock is remembered
     /// if the lock lets nobody write the row. `false`: call [`LockTable::acquire`].
-    pub fn take_free(&mut self, key: &Key, attempt: AttemptId, strength: LockStrength, newest: Option<Newest>) -> bool {
+    pub fn take_free(&mut self, key: &Key, attempt: AttemptId, strength: LockStrength, newest: Option<Newest>, is_writer: bool) -> bool {
         if self.entries.len() >= LOCKS_MAX {
             return false;
         }
         let btree_map::Entry::Vacant(free) = self.entries.entry(key.clone()) else { return false };
         let newest = newest.filter(|_| strength >= LockStrength::NoKeyUpdate);
-        let holder = Holder::new(attempt, strength, self.epoch, newest);
+        let holder = Holder { is_writer, ..Holder::new(attempt, strength, self.epoch, newest) };
         free.insert(Entry { holders: SmallVec::from_elem(holder, 1), waiters: VecDeque::new() });
         self.held.entry(attempt).or_default().push(key.clone());
         true
+    }
+
+    /// Notes that a statement of `attempt` which writes has asked for its lock on `key`.
+    pub fn mark_writer(&mut self, key: &[u8], attempt: AttemptId) {
+        let holders = self.entries.get_mut(key).into_iter().flat_map(|entry| &mut entry.holders);
+        holders.filter(|holder| holder.attempt == attempt).for_each(|holder| holder.is_writer = true);
+    }
+
+    /// Whether an attempt other than `attempt` has locked `key` in order to write it.
+    pub fn has_other_writer(&self, key: &[u8], attempt: AttemptId) -> bool {
+        let mut holders = self.entries.get(key).into_iter().flat_map(|entry| &entry.holders);
+        holders.any(|holder| holder.attempt != attempt && holder.is_writer && holder.strength >= LockStrength::NoKeyUpdate)
+    }
+
+    /// Counts every holder as a writer, because a hand-over does not tell them apart.
+    pub fn mark_all_writers(&mut self) {
+        self.entries.values_mut().flat_map(|entry| &mut entry.holders).for_each(|holder| holder.is_writer = true);
     }
 
     /// Whether `attempt` has a lock on `key`.
@@ -732,15 +751,15 @@ mod tests {
         let (mut t, k) = (LockTable::default(), key("k"));
         let [a, b] = [1, 2].map(AttemptId);
         let newest = Some((meridian_clock::Timestamp::from_raw(5), b));
-        assert!(t.take_free(&k, a, Update, Some(newest)));
-        assert!(!t.take_free(&k, a, Update, Some(newest)) && !t.take_free(&k, b, KeyShare, None), "it is held");
+        assert!(t.take_free(&k, a, Update, Some(newest), true));
+        assert!(!t.take_free(&k, a, Update, Some(newest), true) && !t.take_free(&k, b, KeyShare, None, true), "it is held");
         let mut waits = queued(t.acquire(&k, b, Share, true));
         assert_eq!((t.take_noted(&k, a), t.take_noted(&k, a)), (Some(newest), None));
         t.release_all(a);
         assert!(waits.granted.try_recv().is_ok());
         t.release_all(b);
         assert_eq!(t.len(), 0);
-        assert!(t.take_free(&k, a, KeyShare, Some(newest)));
+        assert!(t.take_free(&k, a, KeyShare, Some(newest), true));
         assert_eq!(t.take_noted(&k, a), None, "others may write beside such a lock");
     }
 
@@ -749,9 +768,9 @@ mod tests {
         let (mut t, [a, b]) = (LockTable::default(), [1, 2].map(AttemptId));
         let newest = Some((meridian_clock::Timestamp::from_raw(5), b));
         for k in ["b", "d", "f"] {
-            assert!(t.take_free(&key(k), a, Update, Some(newest)));
+            assert!(t.take_free(&key(k), a, Update, Some(newest), true));
         }
-        assert!(t.take_free(&key("e"), b, KeyShare, None));
+        assert!(t.take_free(&key("e"), b, KeyShare, None, true));
         let keys = ["a", "b", "c", "e", "f", "g"].map(key);
         assert_eq!(t.meet_many(keys.iter(), a), [Ok(None), Ok(Some(newest)), Ok(None), Err(Held), Ok(Some(newest)), Ok(None)]);
         assert_eq!((t.take_noted(&keys[1], a), t.take_noted(&key("d"), a)), (None, Some(newest)), "each serves one landing");

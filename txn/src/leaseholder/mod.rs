@@ -40,6 +40,7 @@ mod ahead;
 mod cache;
 mod change_buffer;
 mod change_pieces;
+mod changing_rows;
 mod cluster;
 mod column_scan;
 mod commit_entries;
@@ -174,6 +175,8 @@ pub struct Leaseholders {
     this: Weak<Leaseholders>,
     gc_ttl: OnceLock<Duration>,
     snapshot_age_max: OnceLock<Duration>,
+    /// The raw timestamp of [`Self::note_oldest_position`].
+    oldest_position: std::sync::atomic::AtomicU64,
     closed_lead: OnceLock<Duration>,
     programs: RwLock<Option<Arc<dyn ProgramEvaluator>>>,
     served: RwLock<Served>,
@@ -236,6 +239,7 @@ impl Leaseholders {
             this: this.clone(),
             gc_ttl: OnceLock::new(),
             snapshot_age_max: OnceLock::new(),
+            oldest_position: Default::default(),
             closed_lead: OnceLock::new(),
             programs: RwLock::new(None),
             served: RwLock::default(),
@@ -416,6 +420,9 @@ impl Leaseholders {
             Request::ScanSpilled { anchor, view, span, direction, limit } => {
                 let read = || self.try_scan_spilled(state, header, anchor, *view, (span, *direction), *limit).map(Response::Spilled);
                 self.read_loop(state, header, None, &read).await
+            }
+            Request::ChangingRows { keys, since } => {
+                self.read_loop(state, header, None, &|| self.try_changing_rows(state, header, keys, *since)).await
             }
             Request::Release { key } => {
                 state.admit(&state.lock(), key).map_err(refusal)?;
@@ -678,6 +685,7 @@ impl Leaseholders {
             | Request::UnlockKeys { .. }
             | Request::UnlockSpan { .. }
             | Request::LockedKeys { .. }
+            | Request::ChangingRows { .. }
             | Request::Cuts { .. }
             | Request::Clear { .. }
             | Request::Export(_)
@@ -791,6 +799,7 @@ impl RangeEvents for Leaseholders {
                 let mut locks = LockTable::taken_over(&h.locks);
                 if let Ok(locks) = &mut locks {
                     locks.set_epochs(more.take(HANDED_LOCK_EPOCHS).unwrap_or_default());
+                    locks.mark_all_writers();
                 }
                 if let Err(e) = tscache.as_ref().map(|_| ()).and(locks.as_ref().map(|_| ())) {
                     tracing::warn!(%range, error = %e, "hand-over not readable; starting from the lease's low-water mark");

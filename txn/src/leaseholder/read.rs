@@ -27,7 +27,7 @@ use super::scan::scan_reply;
 use super::span_claims::writers_in;
 use super::stretch::{Portion, Source, Verdict, run};
 use super::{Leaseholders, SCANS_BYTES};
-use crate::api::{Columns, KvError, LockWait, Locking, Program, RetryCause};
+use crate::api::{Columns, KvError, LockStrength, LockWait, Locking, Program, RetryCause};
 use crate::digest;
 use crate::request::{Header, PointGet, PointRead, PointReply, RangeScan, Reads, Refusal, Request, Response, SpanRead};
 
@@ -259,7 +259,7 @@ impl Leaseholders {
             if let Some(id) = inner.latches.writer_of(key) {
                 return Err(Blocked::Latch(inner.latches.wait(id)));
             }
-            if !take_lock(&mut inner, key, header.attempt, lock)? {
+            if !take_statement_lock(&mut inner, key, header, lock)? {
                 return Ok(PointReply { value: None, version: None, hint: Timestamp::ZERO, skipped: true });
             }
             let known = inner.cache.look_locked(key);
@@ -354,7 +354,7 @@ impl Leaseholders {
             for PointGet { key, lock } in gets.iter().take(POINTS_AT_ONCE) {
                 let Some(lock) = lock else { break };
                 let at_rest = state.admit(inner, key).is_ok() && inner.latches.writer_of(key).is_none();
-                if !at_rest || !inner.locks.take_free(key, attempt, lock.strength, None) {
+                if !at_rest || !inner.locks.take_free(key, attempt, lock.strength, None, !header.is_query) {
                     break;
                 }
                 let known = inner.cache.look_locked(key);
@@ -647,6 +647,15 @@ fn changed(key: &Key, columns: &Columns, other: Option<AttemptId>) -> Blocked {
         Columns::All | Columns::Existence | Columns::Referenced | Columns::LockedSince(_) => Vec::new(),
     };
     KvError::Retry { cause: RetryCause::ReadChanged, key: key.clone(), columns, other }.into()
+}
+
+/// [`take_lock`] for a locking read.
+pub(super) fn take_statement_lock(inner: &mut Inner, key: &Key, header: &Header, lock: Locking) -> Result<bool, Blocked> {
+    let is_taken = take_lock(inner, key, header.attempt, lock)?;
+    if is_taken && !header.is_query && lock.strength >= LockStrength::NoKeyUpdate {
+        inner.locks.mark_writer(key, header.attempt);
+    }
+    Ok(is_taken)
 }
 
 /// Takes a row lock. `false`: skipped.

@@ -15,7 +15,7 @@ use super::latches::LatchSpec;
 use super::lock_checks::least_hint;
 use super::misses::{self, Mode, OnMiss};
 use super::range::{Blocked, Inner, RangeState};
-use super::read::take_lock;
+use super::read::take_statement_lock;
 use super::span_claims::writers_in;
 use super::stretch::{Portion, Source, Stretch, Verdict, after, before, covered, from, run};
 use crate::api::{KvError, LockWait, Locking, RetryCause};
@@ -341,7 +341,7 @@ impl Leaseholders {
         }
         let inner = &mut *state.lock();
         let is_new = misses::mode() != Mode::Blocking && !inner.locks.is_held_by(key, header.attempt);
-        let is_taken = take_lock(inner, key, header.attempt, lock)?;
+        let is_taken = take_statement_lock(inner, key, header, lock)?;
         newly_locked.borrow_mut().extend((is_new && is_taken).then(|| key.clone()));
         Ok(is_taken)
     }
@@ -374,8 +374,8 @@ impl Leaseholders {
                 for row in some {
                     // Read after the latch was taken, and the newest: not of a snapshot.
                     let newest = (settled && !scan.snapshot).then_some(Some(row.version));
-                    if !inner.locks.take_free(&row.key, header.attempt, lock.strength, newest) {
-                        take_lock(inner, &row.key, header.attempt, lock)?;
+                    if !inner.locks.take_free(&row.key, header.attempt, lock.strength, newest, !header.is_query) {
+                        take_statement_lock(inner, &row.key, header, lock)?;
                         newest.into_iter().for_each(|newest| inner.locks.note(&row.key, header.attempt, newest));
                     }
                     hint = inner.tscache.floor_from(&row.key, header.attempt, hint.max(row.version.0.next()));

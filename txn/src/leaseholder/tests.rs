@@ -14,7 +14,7 @@ fn start() -> (Arc<Node>, Arc<solo::Cluster>) {
 }
 
 fn header(node: &Node, attempt: u128) -> Header {
-    Header { attempt: mvcc::AttemptId(attempt), read_ts: node.gateway.clock.now().latest }
+    Header::new(mvcc::AttemptId(attempt), node.gateway.clock.now().latest)
 }
 
 /// A coordinator that took it for all that there is would have the record go, and whoever meets the intents elsewhere would abort a committed load.

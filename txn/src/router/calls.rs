@@ -41,7 +41,7 @@ impl Router {
     async fn ask_leaseholder(&self, key: &Key, route: &Route) {
         let Target::Remote(node) = route.target else { return };
         // No transaction has this id, so the request only checks the lease and the bounds of the range.
-        let header = Header { attempt: attempt::make(self.node, Timestamp::ZERO, 0), read_ts: Timestamp::ZERO };
+        let header = Header::new(attempt::make(self.node, Timestamp::ZERO, 0), Timestamp::ZERO);
         let batch = Batch { range: route.range, header, request: Request::Release { key: key.clone() }, forward: false };
         let answer = self.call_replica(node, batch).await;
         let is_guess = self.cache.read().is_guess(route.range);

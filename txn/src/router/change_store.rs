@@ -46,7 +46,7 @@ impl Router {
     }
 
     async fn poll_span(&self, mut rest: Span, after: Timestamp, until: Timestamp) -> Result<PolledCommits, KvError> {
-        let (header, mut all, mut backoff) = (Header { attempt: NOBODY, read_ts: until }, PolledCommits::empty(until), Backoff::new());
+        let (header, mut all, mut backoff) = (Header::new(NOBODY, until), PolledCommits::empty(until), Backoff::new());
         while !rest.is_empty() {
             let route = self.route(&rest.start).await?;
             let span = Span::new(rest.start.clone(), rest.end.clone().min(route.span.end.clone()));
@@ -107,6 +107,14 @@ impl ChangeStore for Router {
 
     fn retention(&self) -> Duration {
         self.leaseholders.change_retention()
+    }
+
+    fn note_oldest_position(&self, position: Timestamp) {
+        self.leaseholders.note_oldest_position(position);
+    }
+
+    fn scarce_room(&self) -> Option<u64> {
+        self.directory.scarce_room()
     }
 
     async fn poll_commits(&self, after: Timestamp, until: Timestamp) -> Result<PolledCommits, KvError> {

@@ -442,7 +442,7 @@ impl Router {
     /// Sends a request to the replica of its range on `node`, and takes what that answers. Errors: `Stale`, if it certainly did not get there, and `NoAnswer`.
     async fn call_replica(&self, node: NodeId, batch: Batch) -> Result<Result<Response, Refusal>, SendError> {
         let (range, wait) = (batch.range, CallWait::of([&batch.request], batch.forward));
-        let body = postcard::to_stdvec(&Envelope::Batch(batch))
+        let body = postcard::to_stdvec(&if batch.header.is_query { Envelope::QueryBatch(batch) } else { Envelope::Batch(batch) })
             .map_err(|e| SendError::Kv(KvError::Internal(format!("encoding a request: {e}"))))?;
         self.call_node(node, range, body, wait).await
     }
@@ -597,7 +597,7 @@ impl Router {
 
     /// The header of requests that belong to no transaction.
     pub(crate) fn system_header(&self) -> Header {
-        Header { attempt: NOBODY, read_ts: self.clock.now().latest }
+        Header::new(NOBODY, self.clock.now().latest)
     }
 
     /// The leaseholders of this node.
@@ -623,7 +623,7 @@ impl Router {
         }
         let me = self.clone();
         Some(self.tasks.spawn(async move {
-            let header = Header { attempt, read_ts: Timestamp::ZERO };
+            let header = Header::new(attempt, Timestamp::ZERO);
             for mut span in me.release_in_known_ranges(&header, remote).await {
                 while !span.is_empty() {
                     let Ok(route) = me.route(&span.start).await else { break };

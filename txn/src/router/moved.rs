@@ -34,7 +34,7 @@ pub(super) fn first_key(request: &Request) -> Option<&Key> {
         | Request::Push { anchor, .. }
         | Request::Recover { anchor, .. } => Some(anchor),
         Request::Forget { records } => records.first().map(|(anchor, _)| anchor),
-        Request::Prevent { keys, .. } | Request::Resolve { keys, .. } => keys.first(),
+        Request::Prevent { keys, .. } | Request::Resolve { keys, .. } | Request::ChangingRows { keys, .. } => keys.first(),
         Request::ResolveSpan { span, .. }
         | Request::Clear { span, .. }
         | Request::UnlockSpan { span, .. }

@@ -231,6 +231,11 @@ impl Router {
         !route.is_local() && self.host.wishes().at(&route.span.start).closed_ahead
     }
 
+    /// The placement rules that this node knows.
+    pub(crate) fn span_configs(&self) -> Arc<meridian_replication::span_config::Wishes> {
+        self.host.wishes()
+    }
+
     /// Whether `key` belongs to a table that every replica can read.
     pub(crate) fn is_global(&self, key: &[u8]) -> bool {
         self.host.wishes().at(key).closed_ahead

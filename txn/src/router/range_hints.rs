@@ -50,7 +50,7 @@ impl Router {
         let span = addressing_from(key);
         // Where it is led it is as good as new.
         let route = self.addressing_route(&span).filter(|route| !route.is_local())?;
-        let header = Header { attempt: NOBODY, read_ts: self.clock.now().earliest.minus(FOLLOWER_READ_AGE) };
+        let header = Header::new(NOBODY, self.clock.now().earliest.minus(FOLLOWER_READ_AGE));
         let request = Request::Scan(first_entry(span.intersect(&route.span)?));
         let (answer, taken) = match self.read_nearby(&header, &request) {
             Some(answer) => (answer.ok()?, Trips::default()),

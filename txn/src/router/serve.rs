@@ -42,6 +42,10 @@ impl Router {
         let span = spans::serve(trailer);
         let answer = match envelope {
             Envelope::Batch(batch) => self.encode(DiskReads::of(pin!(span.scope(pin!(self.serve_batch(batch))))).await),
+            Envelope::QueryBatch(mut batch) => {
+                batch.header.is_query = true;
+                self.encode(DiskReads::of(pin!(span.scope(pin!(Box::pin(self.serve_batch(batch)))))).await)
+            }
             Envelope::Batches(batches) => {
                 let answers = join_all(batches.into_iter().map(|batch| Box::pin(self.serve_batch(batch))));
                 self.encode(DiskReads::of(pin!(span.scope(pin!(answers)))).await)

@@ -59,7 +59,7 @@ pub fn columns(table: &TableDescriptor) -> Vec<u32> {
 }
 
 /// A copy of a key of a table, in another index.
-fn in_index(key: &[u8], index: u32) -> Option<Vec<u8>> {
+pub(super) fn in_index(key: &[u8], index: u32) -> Option<Vec<u8>> {
     let end = key.len() - ordinary_key(key).len() + INDEX_PREFIX_BYTES;
     let mut copy = Vec::with_capacity(key.len() + SUFFIX_BYTES);
     copy.extend_from_slice(key);

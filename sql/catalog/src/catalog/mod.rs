@@ -33,6 +33,7 @@
 //!   temporary      what sessions make for themselves, outside of the shared catalog
 //!   locality       where data lives: regions, localities of tables, zones
 //!   colocation     tables whose rows lie side by side
+//!   companion      the hidden index from rows to their entries in an index that calls routines
 //!   collation      orders of texts
 //!   sort_keys      indexes in the order of a collation
 //!   trigger        triggers of tables and views
@@ -48,6 +49,7 @@ pub mod changes;
 mod codec;
 pub mod collation;
 pub mod colocation;
+pub mod companion;
 mod compatibility;
 pub mod constraint;
 pub mod database_restore;

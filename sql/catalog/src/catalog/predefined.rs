@@ -30,6 +30,8 @@ pub const CHECKPOINT: Oid = 4544;
 pub const READ_SERVER_FILES: Oid = 4569;
 /// Copies to them.
 pub const WRITE_SERVER_FILES: Oid = 4570;
+/// Reads databases at a past time. PostgreSQL has no such role, so it is listed only while it has a member.
+pub const READ_HISTORY: Oid = 6000;
 /// Has MAINTAIN on all relations. Release 15 does not list it.
 pub const MAINTAIN: Oid = 6337;
 
@@ -59,6 +61,7 @@ static ROLES: LazyLock<Vec<Arc<RoleDescriptor>>> = LazyLock::new(|| {
         role(READ_SERVER_FILES, "pg_read_server_files", &[]),
         role(WRITE_SERVER_FILES, "pg_write_server_files", &[]),
         role(4571, "pg_execute_server_program", &[]),
+        role(READ_HISTORY, "pg_read_history", &[]),
         role(DATABASE_OWNER, "pg_database_owner", &[]),
         role(READ_ALL_DATA, "pg_read_all_data", &[]),
         role(WRITE_ALL_DATA, "pg_write_all_data", &[]),

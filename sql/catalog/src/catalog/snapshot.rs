@@ -158,7 +158,9 @@ impl CatalogSnapshot {
 
     /// All roles, PostgreSQL's own last.
     pub fn all_roles(&self) -> impl Iterator<Item = &Arc<RoleDescriptor>> {
-        let own = predefined::all().iter().filter(|role| !self.roles.contains_key(&role.id));
+        let has_member = |id: Oid| self.roles.values().flat_map(|role| &role.memberships).any(|membership| membership.role == id);
+        let is_listed = move |id: Oid| !self.roles.contains_key(&id) && (id != predefined::READ_HISTORY || has_member(id));
+        let own = predefined::all().iter().filter(move |role| is_listed(role.id));
         self.roles.values().chain(own)
     }
 

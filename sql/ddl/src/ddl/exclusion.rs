@@ -77,7 +77,7 @@ impl DdlRun<'_> {
         let id = table.next_index;
         table.next_index += 1;
         let (state, constraint) = (IndexState::Public, Some(ConstraintKind::Unique(constraint_oid)));
-        table.indexes.push(IndexDescriptor {
+        let mut index = IndexDescriptor {
             id,
             oid,
             name,
@@ -95,8 +95,10 @@ impl DdlRun<'_> {
             exclusion,
             alone,
             ..IndexDescriptor::default()
-        });
-        table.indexes.last().map_or(Ok(()), |index| super::generated::refuse_virtual_in_index(table, index))?;
+        };
+        super::generated::refuse_virtual_in_index(table, &index)?;
+        index.add_companion(table, self.catalog().forms.get());
+        table.indexes.push(index);
         super::partition::must_have_partition_key(relation, id)?;
         Ok(id)
     }

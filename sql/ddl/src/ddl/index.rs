@@ -7,6 +7,7 @@ use super::constraint::{column_ids, must_be_indexable};
 use super::names::display;
 use super::partition::{OfPartition, must_have_partition_key};
 use super::{DdlRun, Job, MAX_INDEX_COLUMNS};
+use crate::catalog::companion::{CompanionState, companion_index};
 use crate::catalog::descriptor::*;
 use crate::catalog::keys::guard_index;
 use crate::catalog::operator_class::has_terms;
@@ -110,6 +111,7 @@ impl DdlRun<'_> {
         super::generated::refuse_virtual_in_index(table, &index)?;
         super::vector_index::check_dimensions(table, &index)?;
         index.inverted = has_terms(table, &index);
+        index.add_companion(table, self.catalog().forms.get());
         let noted = index.is_noted();
         if noted {
             index.state = IndexState::Public;
@@ -198,6 +200,18 @@ impl DdlRun<'_> {
         }
     }
 
+    /// Gives an index a companion, or changes its state.
+    pub fn set_companion(&mut self, table: Oid, index: u32, state: CompanionState) {
+        let Some(relation) = self.catalog().relations.get(&table) else { return };
+        let mut relation = relation.as_ref().clone();
+        if let RelationKind::Table(table) = &mut relation.kind
+            && let Some(index) = table.indexes.iter_mut().find(|own| own.id == index && own.companion() != Some(state))
+        {
+            index.set_companion(state);
+            self.changes.put_relation(relation);
+        }
+    }
+
     /// Closes an index that disagrees with its table to readers. Writers keep maintaining it.
     pub fn invalidate_index(&mut self, table: Oid, index: u32) {
         let Some(relation) = self.catalog().relations.get(&table) else { return };
@@ -231,6 +245,9 @@ impl DdlRun<'_> {
 /// Leaves the entries of an index to the garbage job, and the guards of one whose constraint has any.
 pub(super) fn discard(changes: &mut CatalogChanges, storage: Oid, index: &IndexDescriptor) {
     changes.discard_index(storage, index.id);
+    if index.companion().is_some() {
+        changes.discard_index(storage, companion_index(index.id));
+    }
     if index.deferrable.is_some() || index.exclusion.is_some() {
         changes.discard_index(storage, guard_index(index.id));
     }

@@ -93,6 +93,7 @@ impl DdlRun<'_> {
             }
             discard(self.changes, frozen.storage_id, index);
             (index.id, index.state) = (table.next_index, IndexState::WriteOnly);
+            index.add_companion(&frozen, self.catalog().forms.get());
             table.next_index += 1;
             jobs.push(Job::Backfill { table: id, index: index.id });
         }

@@ -37,7 +37,7 @@ impl DdlRun<'_> {
         for id in changed {
             let Some(relation) = self.catalog().relations.get(&id).cloned() else { continue };
             if has_parameters(&relation) {
-                self.check_ttl_table(&relation, old(id))?;
+                self.check_ttl_table(&relation)?;
             }
             let (was, is) = (old(id).and_then(|old| parameter(old, EXPIRE_AFTER)), parameter(&relation, EXPIRE_AFTER));
             if was != is {
@@ -49,21 +49,17 @@ impl DdlRun<'_> {
         Ok(())
     }
 
-    fn check_ttl_table(&mut self, relation: &RelationDescriptor, old: Option<&RelationDescriptor>) -> Result<()> {
+    fn check_ttl_table(&self, relation: &RelationDescriptor) -> Result<()> {
         if !self.catalog().forms.allows(SINCE) {
             return Err(SqlError::unsupported("row TTL before the upgrade of the cluster is complete"));
         }
         let is_plain = relation.materialized.is_none() && relation.partition.is_none() && !self.is_temporary(relation);
-        let Some(table) = relation.table().filter(|_| is_plain) else {
+        if !is_plain || relation.table().is_none() {
             return Err(SqlError::unsupported("row TTL for a partition, a temporary table or a materialized view"));
-        };
+        }
         let ttl = RowTtl::of(relation).filter(|_| parameter(relation, ENABLED).is_none_or(row_ttl::is_on)).ok_or_else(|| {
             invalid(format!("row TTL needs parameter \"{EXPRESSION}\" or \"{EXPIRE_AFTER}\"")).hint("RESET (ttl) removes row TTL.")
         })?;
-        // A dump adds the key after the rows.
-        if table.primary_key().is_none() && old.is_none_or(|old| !has_parameters(old)) {
-            self.notice(SqlState::WARNING, "no row of the table expires until it has a primary key".to_owned());
-        }
         schedule(&ttl.schedule).map(drop)
     }
 

@@ -5,7 +5,7 @@ use super::inherit::{no_private_check, refuse_conflicting_defaults};
 use super::names::{object_name, quote};
 use super::{DdlRun, Job};
 use crate::catalog::descriptor::*;
-use crate::catalog::locality::parameters;
+use crate::catalog::locality::{Zone, confinement, parameters};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{
     ColumnProperty, ConstraintDefinition, CreateTable, CreateTableAs, LocalityClause, Persistence, TableElement, TableOptions,
@@ -81,7 +81,11 @@ impl DdlRun<'_> {
         self.must_be_free(schema, &name)?;
         self.row_type_must_be_free(schema, &name)?;
         let mut relation = self.empty_table(schema, name).await?;
-        self.apply_options(&mut relation, create.persistence, &create.options)?;
+        let mut options = create.options.clone();
+        if options.locality.is_none() {
+            options.locality = parameters::take(&mut options.with)?.map(|(locality, _)| locality);
+        }
+        self.apply_options(&mut relation, create.persistence, &options)?;
         let shape = match create.with_data {
             true => self.analyzer.executed_query(self.changes.snapshot(), &create.query)?,
             false => self.analyzer.query(self.changes.snapshot(), &create.query)?,
@@ -99,7 +103,7 @@ impl DdlRun<'_> {
             let collation = collations.get(position).cloned().flatten();
             push_column(&relation.name, table, ColumnDescriptor { collation, ..plain_column(name.clone(), ty, *typmod) })?;
         }
-        if let Some(locality) = &create.options.locality {
+        if let Some(locality) = &options.locality {
             if create.materialized && matches!(locality, LocalityClause::Row(_)) {
                 return Err(SqlError::unsupported("REGIONAL BY ROW for a materialized view"));
             }
@@ -145,7 +149,13 @@ impl DdlRun<'_> {
         if let Some(method) = options.method.as_deref().filter(|m| *m != "heap") {
             return Err(SqlError::new(SqlState::UNDEFINED_OBJECT, format!("access method \"{method}\" does not exist")));
         }
-        relation.options = self.storage_options(&options.with, None)?;
+        let mut with = options.with.clone();
+        let database = self.catalog().databases.get(&self.database).ok_or_else(|| SqlError::internal("the database is gone"))?;
+        let variables = confinement::take(&mut with, database)?;
+        if !variables.is_empty() {
+            relation.zone = Some(Box::new(super::regions::with_variables(Zone::default(), &variables, &self.store.kv().nodes())?));
+        }
+        relation.options = self.storage_options(&with, None)?;
         self.tablespace(options.tablespace.as_deref());
         Ok(())
     }

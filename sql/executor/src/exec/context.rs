@@ -94,6 +94,11 @@ pub trait ExecutorFunctions: Send {
         Ok(None)
     }
 
+    /// Lets other sessions import the snapshot `at` until the transaction ends, and returns its name.
+    fn export_snapshot(&mut self, _at: meridian_clock::Timestamp) -> Result<String> {
+        Err(SqlError::unsupported("pg_export_snapshot() here"))
+    }
+
     /// `pg_logical_emit_message`, called in `txn`.
     async fn emit_message(&mut self, _args: &[Datum], _txn: &mut dyn KvTxn) -> Result<Datum> {
         Err(SqlError::unsupported("pg_logical_emit_message() here"))

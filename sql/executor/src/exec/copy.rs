@@ -191,7 +191,7 @@ impl BulkWriter {
             return Ok(());
         }
         self.writer.prepare(cx).await?;
-        if !self.laying && self.sorted.is_none() && self.spans.iter().all(|span| cx.txn.can_lay(span)) {
+        if !self.laying && self.sorted.is_none() && !self.writer.has_companions() && self.spans.iter().all(|span| cx.txn.can_lay(span)) {
             self.laying = true;
             for row in std::mem::take(&mut self.rows) {
                 self.writer.pack(&row, &self.checks, &mut self.packs, cx)?;

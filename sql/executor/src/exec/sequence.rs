@@ -23,7 +23,7 @@ use meridian_txn::api::{
 use rustc_hash::FxHashMap;
 
 use super::context::{ExecContext, kv_error};
-use super::{snapshot, transaction_id, walk};
+use super::{transaction_id, walk};
 use crate::catalog::descriptor::{Oid, RelationDescriptor, RelationKind, SequenceDescriptor};
 use crate::catalog::keys::sequence_key;
 use crate::catalog::locality::regional_sequence::Counters;
@@ -198,7 +198,7 @@ async fn call_other(function: &'static FunctionDef, args: &[Datum], cx: &mut Exe
         ("pg_trigger_depth", []) => Ok(Datum::Int4(cx.deferred.triggers.depth)),
         ("pg_export_snapshot", []) => {
             cx.txn.pin_snapshot();
-            Ok(Datum::Text(snapshot::name(cx.txn.read_timestamp()).into()))
+            cx.functions.export_snapshot(cx.txn.read_timestamp()).map(|name| Datum::Text(name.into()))
         }
         _ => {
             let cancel = cx.cancel.clone();

@@ -10,14 +10,14 @@ use crate::catalog::descriptor::{RelationDescriptor, TableDescriptor};
 use crate::catalog::objects::Kind;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::store::described_there;
-use crate::error::{SqlError, SqlState};
+use crate::error::{RowValues, SqlError, SqlState};
 use crate::exec::dml::describe::{describe_key, unique_violation_of};
 use crate::types::{DataType, Datum};
 use crate::value;
 
 /// Names what a KV error is about, in words for a developer. An error that has been explained stays as it is.
 pub(super) fn explain(error: SqlError, catalog: &CatalogSnapshot) -> SqlError {
-    if error.more.as_ref().is_some_and(|m| m.detail.is_some()) {
+    if error.more.as_ref().is_some_and(|m| m.detail.is_some() || m.row_detail.is_some()) {
         return error;
     }
     match error.kv().cloned() {
@@ -25,32 +25,26 @@ pub(super) fn explain(error: SqlError, catalog: &CatalogSnapshot) -> SqlError {
         Some(KvError::Retry { cause, key, columns, other }) => {
             let place = Place::find(catalog, &key, &columns);
             let definition = described_there(&key).filter(|(kind, _)| *kind == Kind::Relation);
-            let mut detail = match (cause, place.as_ref()) {
-                (RetryCause::ReadChanged, Some(place)) => format!("{}, which this transaction had read, was changed", place.words()),
-                (RetryCause::WriteConflict, Some(place)) => format!("{}, which this transaction changes, was changed", place.words()),
-                (RetryCause::ChangedBeforeLock, Some(place)) => {
-                    format!("{} was changed after this transaction had read it and before it had its lock", place.words())
-                }
-                (_, Some(place)) => format!("{}: {cause}", place.words()),
-                (_, None) => match definition.and_then(|(_, oid)| catalog.relations.get(&oid)) {
-                    Some(relation) => format!("The definition of \"{}\", which this transaction had used, was changed", relation.name),
-                    None => cause.to_string(),
-                },
-            };
-            if let Some(attempt) = other {
+            let by = other.map_or_else(String::new, |attempt| {
                 let (node, began) = who(attempt);
                 let at = (began.unix_nanos() / 1000) as i64 - POSTGRES_EPOCH_MICROS;
                 let at = value::to_text(&Datum::TimestampTz(at), DataType::TIMESTAMPTZ, value::neutral_session());
-                detail += &format!(" by transaction {:032x} of node {}, which began at {at}", attempt.0, node.0);
-            }
+                format!(" by transaction {:032x} of node {}, which began at {at}", attempt.0, node.0)
+            });
             // PostgreSQL's words for the two cases that it knows.
             let message = match cause {
                 RetryCause::ReadChanged => "could not serialize access due to read/write dependencies among transactions",
                 _ => "could not serialize access due to concurrent update",
             };
-            let mut out = SqlError::new(SqlState::SERIALIZATION_FAILURE, message)
-                .detail(detail + ".")
+            let out = SqlError::new(SqlState::SERIALIZATION_FAILURE, message)
                 .hint(format!("The transaction might succeed if retried. {}", advice(cause)));
+            let mut out = match (&place, definition.and_then(|(_, oid)| catalog.relations.get(&oid))) {
+                (Some(place), _) => place.describe_in(out, |row| format!("{}{by}.", what_changed(cause, row))),
+                (None, Some(relation)) => {
+                    out.detail(format!("The definition of \"{}\", which this transaction had used, was changed{by}.", relation.name))
+                }
+                (None, None) => out.detail(format!("{cause}{by}.")),
+            };
             if let Some(place) = place {
                 out = out.table("", place.relation.name.clone());
                 if let [column] = &place.columns[..] {
@@ -62,13 +56,25 @@ pub(super) fn explain(error: SqlError, catalog: &CatalogSnapshot) -> SqlError {
             out
         }
         Some(KvError::Deadlock { detail, key }) => {
-            let place = Place::find(catalog, &key, &[]).map(|place| place.words()).or_else(|| super::locking::describe(catalog, &key));
-            let words = place.map(|words| format!(" This one waited for {words}."));
-            error
-                .detail(format!("{detail}.{}", words.unwrap_or_default()))
-                .hint("Transactions that lock the same rows in the same order do not deadlock.")
+            let error = error.hint("Transactions that lock the same rows in the same order do not deadlock.");
+            let sentence = |object: &str| format!("{detail}. This one waited for {object}.");
+            match Place::find(catalog, &key, &[]) {
+                Some(place) => place.describe_in(error, sentence),
+                None => {
+                    error.detail(super::locking::describe(catalog, &key).map_or_else(|| format!("{detail}."), |object| sentence(&object)))
+                }
+            }
         }
         _ => error,
+    }
+}
+
+fn what_changed(cause: RetryCause, row: &str) -> String {
+    match cause {
+        RetryCause::ReadChanged => format!("{row}, which this transaction had read, was changed"),
+        RetryCause::WriteConflict => format!("{row}, which this transaction changes, was changed"),
+        RetryCause::ChangedBeforeLock => format!("{row} was changed after this transaction had read it and before it had its lock"),
+        _ => format!("{row}: {cause}"),
     }
 }
 
@@ -95,7 +101,7 @@ struct Place<'c> {
     relation: &'c RelationDescriptor,
     index: String,
     /// `(a)=(1)`; `None`: a whole scan.
-    key: Option<String>,
+    key: Option<RowValues>,
     columns: Vec<String>,
 }
 
@@ -104,7 +110,12 @@ impl<'c> Place<'c> {
         let names = |table: &TableDescriptor| columns.iter().filter_map(|id| table.column(*id)).map(|c| c.name.clone()).collect();
         if let Some(found) = describe_key(catalog, key) {
             let columns = found.relation.table().map(names).unwrap_or_default();
-            return Some(Place { relation: found.relation, index: found.index.to_owned(), key: Some(found.text), columns });
+            return Some(Place {
+                relation: found.relation,
+                index: found.index.to_owned(),
+                key: Some(found.text.moved_to(found.relation.id)),
+                columns,
+            });
         }
         // The beginning of a scan: a prefix of a key.
         let rest = ordinary_key(key).strip_prefix(&[TABLE_PREFIX])?;
@@ -116,17 +127,24 @@ impl<'c> Place<'c> {
         Some(Place { relation, index, key: None, columns: names(table) })
     }
 
-    fn words(&self) -> String {
+    /// Gives `error` a `DETAIL` about this place, with the key for those who may see it.
+    fn describe_in(&self, error: SqlError, sentence: impl Fn(&str) -> String) -> SqlError {
+        match self.key.clone() {
+            Some(key) => {
+                error.detail(sentence(&self.words("a row"))).row_detail(key.map(|key| sentence(&self.words(&format!("row {key}")))))
+            }
+            None => error.detail(sentence(&self.words("a range of rows"))),
+        }
+    }
+
+    fn words(&self, row: &str) -> String {
         let columns = match &self.columns[..] {
             [] => String::new(),
             [one] => format!("Column \"{one}\" of "),
             many => format!("One of the columns {} of ", many.iter().map(|c| format!("\"{c}\"")).collect::<Vec<_>>().join(", ")),
         };
-        let row = match &self.key {
-            Some(key) => format!("row {key}"),
-            None => "a range of rows".to_owned(),
-        };
-        let row = if columns.is_empty() { row.replacen("row ", "Row ", 1).replacen("a range", "A range", 1) } else { row };
+        let (first, rest) = row.split_at(usize::from(columns.is_empty()));
+        let row = first.to_uppercase() + rest;
         format!("{columns}{row} of table \"{}\" (index \"{}\")", self.relation.name, self.index)
     }
 }

@@ -26,7 +26,7 @@ pub(super) fn catalog_span() -> Span {
 }
 
 /// The cluster's value of the setting.
-fn allowed_age(catalog: &CatalogSnapshot) -> Duration {
+pub(super) fn allowed_age(catalog: &CatalogSnapshot) -> Duration {
     Settings::at_start(&at_login(catalog, 0, 0), &[]).map(|settings| settings.millis(SETTING)).unwrap_or_default()
 }
 

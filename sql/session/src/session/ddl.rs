@@ -7,6 +7,7 @@
 
 mod contended_rows;
 mod extension_script;
+mod index_companions;
 mod index_in_transaction;
 pub(super) mod index_job;
 mod new_tables;
@@ -36,6 +37,7 @@ use super::retry::{RetryPoint, forced_conflict, is_conflict};
 use super::run::Commit;
 use super::transaction::BeginOptions;
 use super::upkeep::pin;
+use crate::catalog::companion::CompanionState;
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::store::CatalogChanges;
@@ -43,7 +45,7 @@ use crate::catalog::trigger::TriggerTiming;
 use crate::catalog::uses::{self, Recorder, Uses};
 use crate::ddl::{DdlRun, Job, JobError, NamedObjects, VALUES, command_tag, duplicates, pass};
 use crate::error::{Result, SqlError, SqlState};
-use crate::exec::backfill::{Chunk, backfill_chunk, table_span};
+use crate::exec::backfill::{Chunk, IndexWriters, backfill_chunk, table_span};
 use crate::front::statement::ReplicationStatement;
 use crate::front::{AlterAction, ColumnChange, Ddl, NameAction};
 use crate::rights::Rights;
@@ -384,7 +386,9 @@ impl Session {
             Job::Backfill { table, index } => {
                 let _progress = self.show_index_build(table, index);
                 let index = self.train_inside(table, index).boxed().await?;
-                let index = self.fill_inside(table, index, manner).boxed().await?;
+                let has_companion = !index_companions::spans_with_companion(&*self.catalog().await?, table, index).is_empty();
+                let index = self.fill_inside(table, index, Manner { unread: manner.unread && !has_companion, ..manner }).boxed().await?;
+                self.build_companion_inside(table, index).boxed().await?;
                 self.unique_over_regions(table, index).await?;
                 self.change_catalog(Change::Publish { table, index }).await?;
             }
@@ -537,6 +541,14 @@ impl Session {
             Step::Invalidate { table, index } => {
                 self.change_catalog(Change::Invalidate { table: *table, index: *index }).await.map(|_| None)
             }
+            Step::Companions { table, index, span } => {
+                Box::pin(self.build_companion_part(*table, *index, span.clone(), IndexWriters::Concurrent)).await
+            }
+            &Step::BeginCompanion { table, index } => {
+                // Every later writer must maintain it.
+                self.transaction().ddl = DdlLocking { tables: Some(LockMode::Share), queueing: Queueing::Online, ..DdlLocking::default() };
+                self.change_catalog(Change::Companion { table, index, state: CompanionState::Pending }).await.map(|_| None)
+            }
             Step::MarkPadded { table } => Box::pin(self.rewrite_padded(*table)).await.map(|()| None),
             Step::Codebook(table, change) => {
                 // Every later writer must compute entries with the new centroids.
@@ -604,6 +616,8 @@ impl Session {
                     Step::Publish { watched: None, .. }
                         | Step::Remove { .. }
                         | Step::MarkPadded { .. }
+                        | Step::Companions { .. }
+                        | Step::BeginCompanion { .. }
                         | Step::Codebook(..)
                         | Step::Online(_)
                 )
@@ -708,6 +722,10 @@ enum Step {
     Remove { table: Oid, index: u32 },
     /// Close the index to readers.
     Invalidate { table: Oid, index: u32 },
+    /// Give an index of an earlier release a companion.
+    BeginCompanion { table: Oid, index: u32 },
+    /// Add the first entries of the span to the companions of their rows.
+    Companions { table: Oid, index: u32, span: Span },
     /// Mark the trailing blanks in the composite values of a table.
     MarkPadded { table: Oid },
     /// Change the centroids of a vector index of a table.
@@ -719,8 +737,11 @@ enum Step {
 }
 
 /// A rewrite's error, told of the table the user knows instead of the copy.
-fn of_the_original(error: SqlError, catalog: &CatalogSnapshot, table: Oid, scratch: Oid) -> SqlError {
+fn of_the_original(mut error: SqlError, catalog: &CatalogSnapshot, table: Oid, scratch: Oid) -> SqlError {
     let Some(relation) = catalog.relations.get(&table) else { return error };
+    if let Some(detail) = error.more.as_mut().and_then(|fields| fields.row_detail.as_mut()) {
+        detail.values = detail.values.clone().moved_to(table);
+    }
     let what = match error.code {
         SqlState::UNIQUE_VIOLATION => "unique index",
         SqlState::EXCLUSION_VIOLATION => "exclusion constraint",
@@ -729,11 +750,12 @@ fn of_the_original(error: SqlError, catalog: &CatalogSnapshot, table: Oid, scrat
     let fields = error.more.unwrap_or_default();
     let copy = fields.constraint.unwrap_or_default();
     let index = copy.strip_suffix(&format!("_{scratch}")).unwrap_or(&copy).to_owned();
-    let detail = fields.detail.unwrap_or_default().replace("already exists.", "is duplicated.").replace("with existing key", "with key");
-    SqlError::new(error.code, format!("could not create {what} \"{index}\""))
-        .detail(detail)
-        .of_relation(catalog, relation)
-        .constraint(index)
+    let error = SqlError::new(error.code, format!("could not create {what} \"{index}\"")).of_relation(catalog, relation).constraint(index);
+    let restated = |text: &str| text.replace("already exists.", "is duplicated.").replace("with existing key", "with key");
+    match fields.row_detail {
+        Some(detail) => error.row_detail(detail.values.map(restated)),
+        None => error,
+    }
 }
 
 fn job_error(error: JobError, values: &str, catalog: &CatalogSnapshot) -> SqlError {
@@ -742,7 +764,10 @@ fn job_error(error: JobError, values: &str, catalog: &CatalogSnapshot) -> SqlErr
         out = out.of_relation(catalog, relation);
     }
     if let Some(detail) = error.detail {
-        out = out.detail(detail.replace(VALUES, values));
+        out = match detail.contains(VALUES) {
+            true => out.row_detail(crate::error::RowValues::new(error.table, detail.replace(VALUES, values))),
+            false => out.detail(detail),
+        };
     }
     let fields = out.more.get_or_insert_default();
     (fields.constraint, fields.column) = (error.constraint, error.column);

@@ -68,6 +68,8 @@ pub struct SessionFunctions {
     pub(super) slot_moves: SlotMoves,
     pub(super) sent_messages: SentMessages,
     pub(super) recorders: Recorders,
+    /// The snapshots that the transaction, or the last replication command, has exported.
+    pub(super) exported: Vec<Arc<super::history_access::ExportedSnapshot>>,
     uuids: UuidV7Sequence,
     uuid_rng: meridian_clock::Rng,
 }
@@ -99,6 +101,7 @@ impl SessionFunctions {
             slot_moves: SlotMoves::default(),
             sent_messages: SentMessages::default(),
             recorders: Recorders::default(),
+            exported: Vec::new(),
             uuids: UuidV7Sequence::default(),
             uuid_rng: db.new_generator("uuids"),
         }
@@ -124,6 +127,8 @@ impl SessionFunctions {
             slot_moves: _, sent_messages: _,
             // A cache, by the version of the catalog.
             recorders: _,
+            // They end with the transaction.
+            exported: _,
             // A needless reload does no harm.
             changes_schedules: _,
             // No statement changes these.
@@ -266,6 +271,17 @@ impl ExecutorFunctions for SessionFunctions {
 
     fn table_recorder(&self, catalog: &Arc<CatalogSnapshot>, table: Oid) -> Result<Option<Arc<dyn TableRecorder>>> {
         Ok(self.recorders.of_table(catalog, self.newer_catalog.as_ref(), table)?.map(|recorder| recorder as _))
+    }
+
+    fn export_snapshot(&mut self, at: meridian_clock::Timestamp) -> Result<String> {
+        if let Some(last) = self.exported.last().filter(|last| last.at == at) {
+            return Ok(last.name.clone());
+        }
+        let name = crate::exec::snapshot::new_name(at, self.db.kv.version().get(), &mut self.uuid_rng);
+        let snapshot = Arc::new(super::history_access::ExportedSnapshot { name: name.clone(), at, database: self.database });
+        self.db.roster.exports.add(&snapshot);
+        self.exported.push(snapshot);
+        Ok(name)
     }
 
     async fn emit_message(&mut self, args: &[Datum], txn: &mut dyn meridian_txn::api::KvTxn) -> Result<Datum> {

@@ -112,6 +112,6 @@ impl Session {
 }
 
 /// What has the statement taken back and run again.
-fn outdated() -> SqlError {
+pub(super) fn outdated() -> SqlError {
     RetryCause::ReadChanged.at(Key::new()).into()
 }

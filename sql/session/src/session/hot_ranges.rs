@@ -124,7 +124,11 @@ struct Place {
 impl Place {
     fn of(catalog: &CatalogSnapshot, span: &Span, shape: Option<&LoadPattern>) -> Place {
         match key_of(shape).and_then(|key| describe_key(catalog, key)) {
-            Some(found) => Place { table: found.holder.name.clone(), index: Some(found.index.to_owned()), key: Some(found.text) },
+            Some(found) => {
+                // Only superusers get here.
+                let key = found.text.reveal(|_| true).map(str::to_owned);
+                Place { table: found.holder.name.clone(), index: Some(found.index.to_owned()), key }
+            }
             None => Place { table: name_of(catalog, span), index: None, key: None },
         }
     }

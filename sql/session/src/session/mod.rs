@@ -88,6 +88,7 @@ mod forward;
 mod functions;
 mod generic_plan;
 mod granted;
+mod history_access;
 mod hot_ranges;
 mod hot_statements;
 mod job_control;
@@ -117,6 +118,7 @@ mod span_text;
 mod sql_comment;
 mod stale_reads;
 mod starvation;
+mod statement_log;
 mod statistics;
 pub mod telemetry;
 mod temporary;
@@ -309,6 +311,7 @@ impl Session {
             client: start.client.clone(),
             application: self.env.settings.get("application_name").unwrap_or_default(),
             query: Arc::from(""),
+            is_tracked: self.env.functions.statistics.reporting.tracks_activity,
             active: false,
             failed: false,
             changed: Instant::now(),
@@ -453,6 +456,7 @@ impl Session {
         if let Some(entry) = self.db.sessions.lock().get_mut(&self.pid) {
             (entry.active, entry.transaction_started, entry.failed) = (false, transaction, self.status() == TransactionStatus::Failed);
             entry.changed = now;
+            entry.is_tracked = self.env.functions.statistics.reporting.tracks_activity;
         }
     }
 
@@ -463,6 +467,7 @@ impl Session {
         }
         let level = self.env.settings.get("client_min_messages").unwrap_or_default();
         for (severity, notice) in notices {
+            self.log_message(severity, &notice);
             let shown = match level.as_str() {
                 level if severity.starts_with("DEBUG") => level.starts_with("debug"),
                 "error" => false,

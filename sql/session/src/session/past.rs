@@ -10,6 +10,7 @@ use meridian_clock::Timestamp;
 use meridian_txn::api::{Columns, CountState, Get, Got, TxnOptions};
 use sqlparser::ast::{Expr, Value};
 
+use super::history_access::may_read_history;
 use super::{Database, Session};
 use crate::catalog::descriptor::RelationKind;
 use crate::catalog::locality::regional_sequence::Counters;
@@ -41,14 +42,18 @@ impl Session {
         Some(Arc::new(PastSequences { db: self.db.clone(), at }))
     }
 
-    /// If the session's database is not in `past`, the transaction reads the one with its name there. The role needs CONNECT on that one, then and now.
+    /// If the session's database is not in `past`, the transaction reads the one with its name there. The role needs CONNECT on that one and the right
+    /// to read its past, then and now.
     /// A dropped database has no present privileges, so only the members of its owner may read it.
     pub(super) fn enter_former_database(&mut self, past: &CatalogSnapshot) -> Result<()> {
         let (present, connected, role) = (self.db.catalog.latest(), self.env.connected, self.env.role);
         let found = uses::unnoted(|| {
             let former = past.database_named(&self.env.database).filter(|_| !past.databases.contains_key(&connected))?;
             let may_connect = |catalog: &CatalogSnapshot| match catalog.databases.get(&former.id) {
-                Some(database) => !Rights::new(catalog, former.id, role).on_database(database, Privileges::CONNECT).is_empty(),
+                Some(database) => {
+                    !Rights::new(catalog, former.id, role).on_database(database, Privileges::CONNECT).is_empty()
+                        && may_read_history(catalog, former.id, role)
+                }
                 None => Members { catalog, database: former.id }.has_privileges_of(role, former.owner),
             };
             Some((former.id, may_connect(past) && may_connect(&present)))
@@ -56,8 +61,7 @@ impl Session {
         let Some((former, is_allowed)) = found else { return Ok(()) };
         if !is_allowed {
             let message = format!("permission denied for database \"{}\"", self.env.database);
-            let detail =
-                "Another database had this name at that time. Reading it needs CONNECT, or the role of its owner if it was dropped.";
+            let detail = "Another database had this name at that time. Reading it needs CONNECT and the right to read its past, or the role of its owner if it was dropped.";
             return Err(SqlError::new(SqlState::INSUFFICIENT_PRIVILEGE, message).detail(detail));
         }
         (self.database, self.env.former) = (former, Some(former));

@@ -92,6 +92,8 @@ enum Question {
     Encryption,
     /// Cumulative statistics, or their reset. Since cluster version 8.
     Statistics(cumulative::Request),
+    /// Whether an open transaction has exported this snapshot. Older nodes do not answer.
+    HasExport { name: String, database: Oid },
 }
 
 /// What is answered.
@@ -152,6 +154,7 @@ pub struct Roster {
     /// When the counts began, in microseconds since 2000-01-01 UTC.
     pub(super) counting_since: i64,
     pub(super) statistics: NodeStatistics,
+    pub(super) exports: super::history_access::ExportedSnapshots,
     others: OnceLock<Arc<dyn OtherNodes>>,
 }
 
@@ -166,6 +169,7 @@ impl Roster {
             transactions: Mutex::default(),
             counting_since,
             statistics: NodeStatistics::new(counting_since),
+            exports: Default::default(),
             others: OnceLock::new(),
         }
     }
@@ -182,6 +186,7 @@ impl Roster {
             Question::Signal { pid, signal, role } => Answer::Signalled(self.signal_here(catalog, pid, signal, role)),
             Question::Encryption => Answer::Encryption(self.encryption_here()),
             Question::Statistics(request) => Answer::Statistics(self.serve_statistics(request)),
+            Question::HasExport { name, database } => Answer::Present(self.exports.contains(&name, database)),
             Question::Present(pid) => Answer::Present(self.sessions.lock().contains_key(&pid)),
             Question::CancelRequest { pid, secret } => {
                 if let Some(others) = self.others.get() {
@@ -240,6 +245,17 @@ impl Roster {
             }
         }
         all
+    }
+
+    /// Whether a session of any node has exported the snapshot `name` in `database`, and still holds it.
+    pub(super) async fn has_export(&self, name: &str, database: Oid) -> bool {
+        if self.exports.contains(name, database) {
+            return true;
+        }
+        let (Some(others), Some(question)) = (self.others.get(), encode(&Question::HasExport { name: name.to_owned(), database })) else {
+            return false;
+        };
+        others.ask_all(question).await.iter().any(|answer| matches!(decode(answer), Some(Answer::Present(true))))
     }
 
     /// The other nodes that should answer.
@@ -346,7 +362,7 @@ fn activity(pid: i32, entry: &SessionEntry, event: Option<WaitEvent>, now: i64) 
     let event = event.map(WaitEvent::labels).map(|(kind, name, _)| (kind, name));
     let event = if entry.cancel.waits_for_disk() { Some(("IO", "DataFileRead")) } else { event };
     let wait = if entry.active { entry.wait.or(event) } else { Some(("Client", "ClientRead")) };
-    Activity {
+    let activity = Activity {
         pid,
         user: entry.user.clone(),
         database: entry.database.clone(),
@@ -361,6 +377,18 @@ fn activity(pid: i32, entry: &SessionEntry, event: Option<WaitEvent>, now: i64) 
         query_start: Some(entry.statement_started).filter(|at| *at > 0),
         // A statement that runs began with the change.
         state_change: Some(if entry.active { entry.statement_started } else { now.saturating_sub(changed) }),
+    };
+    if entry.is_tracked {
+        return activity;
+    }
+    Activity {
+        state: "disabled".to_owned(),
+        wait: None,
+        query: String::new(),
+        xact_start: None,
+        query_start: None,
+        state_change: None,
+        ..activity
     }
 }
 

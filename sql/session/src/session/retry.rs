@@ -8,6 +8,7 @@ use meridian_txn::api::{KvError, RetryCause, Savepoint};
 use super::Session;
 use super::checkpoint::Checkpoint;
 use crate::error::{Result, SqlError};
+use crate::exec::dml::describe::{DescribedKey, describe_key};
 
 /// Retries after a deadlock where the cycle may run through locks that a retry does not release.
 const DEADLOCK_RETRIES_MAX: u32 = 3;
@@ -74,6 +75,18 @@ impl Session {
             _ => false,
         };
         is_curable && !self.is_changing_node() && self.can_restore(&point.checkpoint)
+    }
+
+    /// Whether a commit has refused a key that was written without a lock, at a level where the statement has to wait for the open writer of the
+    /// row that has that key. The next attempt locks its keys.
+    pub(super) fn may_have_missed_writer(&self, error: &SqlError) -> bool {
+        let (Some(KvError::KeyExists { key }), Some(txn)) = (error.kv(), &self.txn) else { return false };
+        // The commit itself meets the lock on a primary key.
+        let is_entry = |found: DescribedKey<'_>| !found.is_primary;
+        !txn.explicit
+            && !txn.kv.is_strict()
+            && !txn.kv.has_restarted()
+            && describe_key(&self.db.catalog.latest(), key).is_some_and(is_entry)
     }
 
     /// Whether the test switch wants work to run again that has just succeeded for the first time.

@@ -15,7 +15,7 @@ use meridian_txn::api::{Isolation, Known, KvError, ObjectLock, SnapshotHold, Vie
 use super::api::{Field, Format, ResultSink};
 use super::database::SqlCounters;
 use super::environment::{Environment, Names};
-use super::error_redaction::redact_row_values;
+use super::error_redaction::reveal_row_values;
 use super::lending::Lender;
 use super::plan_cache::{PlanKey, Planned};
 use super::plan_snapshot::StatementSnapshot;
@@ -284,6 +284,7 @@ impl Session {
                     return self.complete(planned, rows, running.execution.affected(), commit, sink).await.map(Ran::Complete);
                 }
                 Err(error) if self.is_changing_node() => return Err(error),
+                Err(error) if is_committing && self.may_have_missed_writer(&error) => super::granted::outdated(),
                 Err(error) if self.is_granted() || self.has_guessed() => Box::pin(self.blame(error)).await?,
                 Err(error) => error,
             };
@@ -438,6 +439,7 @@ impl Session {
     pub(super) fn spill_area(&self) -> SpillArea {
         let mut area = self.db.spill.anew();
         area.limit = self.env.settings.temp_file_limit().unwrap_or(area.limit);
+        area.observer = self.temporary_file_log();
         area
     }
 
@@ -647,6 +649,10 @@ impl Session {
     /// `set_config` and the like take effect once the executor has let go of the session.
     pub(super) fn apply_function_effects(&mut self) -> Result<()> {
         for (name, value, local) in self.env.functions.take_changes() {
+            if super::show::is_transaction_mode(&name) {
+                // The query that calls the function counts, although it has not ended.
+                self.transaction().note_statement();
+            }
             self.apply_setting(&name, value.as_deref(), local)?;
         }
         Ok(())
@@ -726,11 +732,8 @@ impl Session {
         let error = self.cancel.check().err().filter(|_| is_abandoned).unwrap_or(error);
         let error = self.with_transaction_timeout(error);
         let catalog = self.txn.as_ref().and_then(|t| t.catalog.clone()).unwrap_or_else(|| self.db.catalog.latest());
-        let error = redact_row_values(super::conflict::explain(error, &catalog), &catalog, self.database, self.env.role);
-        match self.newer_catalog() {
-            Some(present) => redact_row_values(error, &present, self.database, self.env.role),
-            None => error,
-        }
+        let error = super::conflict::explain(error, &catalog);
+        reveal_row_values(error, &catalog, self.newer_catalog().as_deref(), self.database, self.env.role)
     }
 }
 

@@ -57,6 +57,11 @@ pub(super) fn identity_setting(name: &str) -> Option<&'static str> {
     ["role", "session_authorization"].into_iter().find(|own| own.eq_ignore_ascii_case(name))
 }
 
+/// Whether a setting is a mode of the open transaction.
+pub(super) fn is_transaction_mode(name: &str) -> bool {
+    ["transaction_isolation", "transaction_read_only", "transaction_deferrable"].iter().any(|mode| mode.eq_ignore_ascii_case(name))
+}
+
 fn show_name(name: &str) -> &str {
     settings::definition(name).map_or(name, |d| d.name)
 }
@@ -94,6 +99,7 @@ impl Session {
                     self.send_notices(vec![("WARNING", warning)], sink).await?;
                     if let (None, Some(value)) = (&self.txn, value) {
                         // There is nothing that it could end with.
+                        settings::check_set(name, self.is_superuser())?;
                         Settings::checked(name, value)?;
                         return sink.complete("SET").await;
                     }
@@ -175,12 +181,13 @@ impl Session {
             return self.with_routine_settings(statement).map(|statement| Some(Ddl::Routines(Box::new(statement))));
         }
         let Ddl::Rights(statement) = ddl else { return Ok(None) };
-        let RightsStatement::Setting { of, name: Some(name), value: Some(value) } = &**statement else { return Ok(None) };
+        let RightsStatement::Setting { of, name: Some(name), value } = &**statement else { return Ok(None) };
+        let Some(value) = value else { return settings::check_removal(name, self.is_superuser()).map(|()| None) };
+        settings::check_store(of, name, self.is_superuser())?;
         let value = match value {
             SettingValue::Text(value) => Settings::checked(name, value)?,
             SettingValue::Current => self.shown(name)?,
         };
-        settings::must_be_allowed(name, &value, self.is_superuser())?;
         let (name, value) = (Some(show_name(name).to_owned()), Some(SettingValue::Text(value)));
         Ok(Some(Ddl::Rights(Box::new(RightsStatement::Setting { of: of.clone(), name, value }))))
     }
@@ -195,6 +202,11 @@ impl Session {
             _ => &mut [],
         };
         for option in options {
+            match &*option {
+                RoutineOption::Set(name, _) | RoutineOption::SetFromCurrent(name) => settings::check_clause(name, self.is_superuser())?,
+                RoutineOption::Reset(Some(name)) => settings::check_removal(name, self.is_superuser())?,
+                _ => {}
+            }
             *option = match &*option {
                 RoutineOption::Set(name, value) if identity_setting(name).is_none() => {
                     Settings::checked(name, value)?;
@@ -217,8 +229,9 @@ impl Session {
 
     /// Sets (`None`: resets) a setting.
     pub(super) fn apply_setting(&mut self, name: &str, value: Option<&str>, local: bool) -> Result<()> {
-        settings::refuse_of_server(name)?;
-        value.map_or(Ok(()), |value| settings::must_be_allowed(name, value, self.is_superuser()))?;
+        settings::check_set(name, self.is_superuser())?;
+        let name = self.env.settings.canonical_name(name);
+        let name = name.as_str();
         if self.transaction_setting(name, value)? {
             return Ok(());
         }
@@ -237,12 +250,12 @@ impl Session {
         } else {
             self.local_settings.remove(name);
         }
-        let canonical = match value {
+        match value {
             Some(value) => self.env.settings.set(name, value)?,
             None => self.env.settings.reset(name)?,
         };
         self.env.refresh();
-        if canonical == "application_name" {
+        if name == "application_name" {
             self.show_application_name();
         }
         Ok(())
@@ -255,14 +268,18 @@ impl Session {
         }
     }
 
-    /// `SET transaction_isolation` and friends act on the open transaction. `false`: it is another setting.
+    /// `SET transaction_isolation` and friends act on the open transaction, and `RESET` sets their defaults. `false`: it is another setting.
     fn transaction_setting(&mut self, name: &str, value: Option<&str>) -> Result<bool> {
-        let Some(value) = value else { return Ok(false) };
+        if !is_transaction_mode(name) {
+            return Ok(false);
+        }
+        let default = self.env.settings.get(&format!("default_{name}"))?;
+        let value = value.unwrap_or(&default);
         let switch = |name: &str| match settings::boolean(value) {
             Some(on) => Ok(on),
             None => Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, format!("parameter \"{name}\" requires a Boolean value"))),
         };
-        let options = match name.to_ascii_lowercase().as_str() {
+        let options = match name {
             "transaction_read_only" => BeginOptions { read_only: Some(switch("transaction_read_only")?), ..Default::default() },
             "transaction_deferrable" => BeginOptions { deferrable: Some(switch("transaction_deferrable")?), ..Default::default() },
             "transaction_isolation" => match level_named(value) {
@@ -355,6 +372,7 @@ impl Session {
 
     /// The time that an `AS OF SYSTEM TIME` expression means: a timestamp, a negative interval, or decimal HLC nanoseconds.
     pub(super) async fn system_time(&mut self, expr: &ast::Expr) -> Result<Timestamp> {
+        self.check_history_access()?;
         let invalid = |text: &str| {
             let message = format!("AS OF SYSTEM TIME: invalid time \"{text}\"");
             SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message)

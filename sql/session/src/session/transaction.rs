@@ -17,6 +17,7 @@ use super::catalog_view::CatalogView;
 use super::checkpoint::TransactionState;
 use super::database::SqlCounters;
 use super::ddl_locks::DdlLocking;
+use super::environment::ShownModes;
 use super::portal_snapshot::PortalSnapshot;
 use super::stale_reads::Staleness;
 use super::telemetry::CommitObservation;
@@ -175,7 +176,7 @@ impl OpenTransaction {
     fn change_later(&mut self, options: &BeginOptions) -> Result<()> {
         let refuse = |what: &str| Err(SqlError::new(SqlState::ACTIVE_SQL_TRANSACTION, what));
         if options.level.is_some_and(|l| l != self.level) {
-            return refuse(if self.savepoints.is_empty() {
+            return refuse(if self.savepoints.is_empty() || self.has_statements() {
                 "SET TRANSACTION ISOLATION LEVEL must be called before any query"
             } else {
                 "SET TRANSACTION ISOLATION LEVEL must not be called in a subtransaction"
@@ -238,6 +239,7 @@ impl Session {
         };
         let as_of = options.as_of.or_else(|| if options.read_only == Some(false) { None } else { nearby() });
         let bound = as_of.filter(|_| options.is_bound || options.as_of.is_none() && ready.max_staleness.is_some());
+        let bound = bound.map(|bound| self.allowed_bound(bound));
         let as_of = bound.map(|bound| kv.closed_nearby().max(bound).min(kv.now())).or(as_of);
         let read_only = options.read_only.unwrap_or(ready.read_only);
         let read_only = read_only || as_of.is_some();
@@ -255,6 +257,7 @@ impl Session {
         if self.settings_at_begin.is_none() {
             self.settings_at_begin = Some(self.env.settings.clone());
         }
+        self.env.show_modes(ShownModes { level, read_only, deferrable });
         let locks = self.db.kv.object_locks(SessionId(self.pid));
         OpenTransaction {
             kv,
@@ -307,6 +310,7 @@ impl Session {
             Some(txn) if txn.has_statements() => {
                 txn.change_later(&options)?;
                 txn.explicit = true;
+                self.show_modes();
             }
             _ => {
                 // Only settings have come before it in this message, and they belong to the block.
@@ -350,7 +354,9 @@ impl Session {
         // Who has exported it has answered, so its time has come everywhere.
         let at = snapshot::named(name).filter(|at| *at <= self.db.kv.now());
         let invalid = || SqlError::new(SqlState::INVALID_PARAMETER_VALUE, format!("invalid snapshot identifier: \"{name}\""));
-        Ok(BeginOptions { as_of: Some(at.ok_or_else(invalid)?), ..BeginOptions::default() })
+        let at = at.ok_or_else(invalid)?;
+        self.check_snapshot_access(name).await?;
+        Ok(BeginOptions { as_of: Some(at), ..BeginOptions::default() })
     }
 
     /// SET TRANSACTION: only before the first query.
@@ -369,7 +375,9 @@ impl Session {
         let Some(txn) = &mut self.txn else { return Ok(()) };
         let untouched = !txn.has_statements() && !txn.kv.has_writes() && txn.savepoints.is_empty();
         if !untouched {
-            return txn.change_later(options);
+            txn.change_later(options)?;
+            self.show_modes();
+            return Ok(());
         }
         let explicit = txn.explicit;
         let merged = BeginOptions {
@@ -386,6 +394,13 @@ impl Session {
         let txn = self.new_transaction(explicit, &merged);
         self.txn = Some(txn);
         Ok(())
+    }
+
+    /// Lets `current_setting` and `pg_settings` see the modes of the open transaction, after one of them has changed.
+    pub(super) fn show_modes(&mut self) {
+        if let Some(txn) = &self.txn {
+            self.env.show_modes(ShownModes { level: txn.level, read_only: txn.read_only, deferrable: txn.deferrable });
+        }
     }
 
     /// COMMIT. Answers with the tag: `ROLLBACK` if the block had failed.
@@ -563,6 +578,7 @@ impl Session {
         self.env.functions.statistics.monitor().forget_written(&Default::default());
         self.leave_former_database();
         self.env.functions.notifications.end_transaction();
+        self.env.functions.exported.clear();
         self.env.functions.changes_schedules = false;
         let begin = self.settings_at_begin.take();
         if !committed {
@@ -615,6 +631,7 @@ impl Session {
         // What was said of it since the savepoint ends with that.
         txn.read_only = txn.savepoints[at].state.read_only;
         txn.savepoints.drain(at..).for_each(|savepoint| txn.kv.release(savepoint.kv));
+        self.show_modes();
         Ok(())
     }
 

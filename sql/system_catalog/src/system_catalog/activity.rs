@@ -6,13 +6,11 @@ use super::Cx;
 use super::cells::{Row, array, row};
 use super::extras::{Activity, SettingInfo, SettingState, Tls};
 use super::fixed;
-use crate::catalog::descriptor::RelationDescriptor;
 use crate::catalog::object_locks::Lockable;
 use crate::catalog::table_locks;
 use crate::error::Result;
-use crate::key_description::describe_key;
-use crate::rights::policy::is_secured;
-use crate::rights::{Privileges, predefined};
+use crate::key_description::{describe_key, may_see_rows};
+use crate::rights::predefined;
 use crate::types::text_io::{Io, parse_text};
 use crate::types::{DataType, Datum, NO_TYPMOD};
 use crate::value::neutral_session;
@@ -47,11 +45,10 @@ pub async fn locks(cx: &Cx<'_>) -> Vec<Row> {
         let found = l.key.as_ref().and_then(|key| describe_key(&cx.view.catalog, key));
         let relation = found.as_ref().map(|f| f.holder.id);
         let database = l.database.or(found.as_ref().map(|f| f.relation.database));
-        // A key is part of a row.
-        let read = |r: &RelationDescriptor| {
-            !rights.on_relation(r, Privileges::SELECT).is_empty() && matches!(is_secured(r, &rights, true), Ok(false))
-        };
-        let key = found.filter(|f| read(f.relation)).map(|f| format!("{} {}", f.index, f.text));
+        let key = found.and_then(|f| {
+            let text = f.text.moved_to(f.relation.id);
+            Some(format!("{} {}", f.index, text.reveal(|table| may_see_rows(&rights, table) == Some(true))?))
+        });
         let (class, object, form) = (l.object.map(|o| o.0), l.object.map(|o| o.1), l.object.map(|o| o.2));
         let pid = (l.pid != 0).then_some(l.pid);
         let whole = l.key.as_deref().and_then(|key| match Lockable::of(key) {

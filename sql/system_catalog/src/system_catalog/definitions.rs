@@ -6,7 +6,6 @@ use super::fixed::{self, ProcRow};
 use super::view::{Class, Constraint, View, column_name, shown_columns};
 use super::{extension_classes, query, user_types};
 use crate::catalog::collation;
-use crate::catalog::colocation;
 use crate::catalog::descriptor::*;
 use crate::catalog::types::references::shown_query;
 use crate::functions::{FunctionBody, FunctionDef, Volatility, function_by_oid, ordered_set_direct_arguments, quote_ident, quote_literal};
@@ -123,8 +122,7 @@ fn rest_of_index(table: &TableDescriptor, index: &IndexDescriptor) -> String {
     if index.nulls_not_distinct {
         text += " NULLS NOT DISTINCT";
     }
-    let shown =
-        || index.options.iter().filter(|option| !colocation::is_hidden(option) && !crate::catalog::vector_index::is_codebook(option));
+    let shown = || index.options.iter().filter(|option| !crate::catalog::locality::parameters::is_internal(&option.0));
     if shown().next().is_some() {
         let value = |value: &String| if quote_ident(value) == *value { value.clone() } else { quote_literal(value) };
         let options: Vec<String> = shown().map(|(name, set)| format!("{name}={}", value(set))).collect();

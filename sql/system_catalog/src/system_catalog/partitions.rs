@@ -8,7 +8,7 @@ use super::definitions::key_text;
 use super::operator_classes::{BTREE, HASH, class_oid, default_class};
 use super::view::{Class, RegionDisplay, View, shown_indexes};
 use crate::catalog::descriptor::*;
-use crate::catalog::locality::parameters;
+use crate::catalog::locality::{confinement, parameters};
 use crate::catalog::{collation, partition};
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::quote_ident;
@@ -50,7 +50,9 @@ impl View {
     /// A relation as it is shown: partitions are tables, and no index begins with their numbers.
     pub fn shown<'v>(&'v self, relation: &'v RelationDescriptor) -> &'v RelationDescriptor {
         let refers_to_partition = relation.key_options.values().any(|options| options.referenced_partition.is_some());
-        let shows_locality = self.region_display != RegionDisplay::Nothing && relation.locality.is_some();
+        let database = (self.region_display == RegionDisplay::Localities).then(|| self.catalog.databases.get(&relation.database)).flatten();
+        let confinement = database.map(|database| confinement::parameters_of(relation, database)).unwrap_or_default();
+        let shows_locality = self.region_display != RegionDisplay::Nothing && relation.locality.is_some() || !confinement.is_empty();
         if relation.partition.is_none() && relation.divided().is_none() && !refers_to_partition && !shows_locality {
             return relation;
         }
@@ -70,6 +72,7 @@ impl View {
                 }
                 RegionDisplay::Localities => parameters::show(&mut shown),
             }
+            shown.options.extend(confinement);
             Some(partition::with_referenced_partitions(&self.catalog, shown))
         };
         self.divided.get(relation.id, make).unwrap_or(relation)

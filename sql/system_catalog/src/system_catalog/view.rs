@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 
 pub use crate::catalog::constraint::{Constraint, constraints, shown_indexes};
 use crate::catalog::descriptor::*;
+use crate::catalog::locality::confinement::has_confined_tables;
 use crate::catalog::locality::parameters::{DUMP_SETTING, is_region_column_named};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::system_18;
@@ -50,16 +51,18 @@ pub(super) enum RegionDisplay {
     Nothing,
     /// Hidden region columns, as ordinary ones: for a dump of definitions that name them.
     Columns,
-    /// Those columns, and localities as storage parameters.
+    /// Those columns, and localities and confinement as storage parameters.
     Localities,
 }
 
 impl RegionDisplay {
     pub fn of(catalog: &CatalogSnapshot, database: Oid, session: &SessionView) -> Self {
         let is = |name: &str, wanted: &str| session.settings.get(name).is_some_and(|value| value == wanted);
-        if is(DUMP_SETTING, "on") {
+        // `pg_dump` makes these two settings also under another application name.
+        let is_dump = is("application_name", "pg_dump") || is("synchronize_seqscans", "off") && is("search_path", "");
+        if is(DUMP_SETTING, "on") || is_dump && has_confined_tables(catalog, database) {
             RegionDisplay::Localities
-        } else if is("application_name", "pg_dump") && is_region_column_named(catalog, database) {
+        } else if is_dump && is_region_column_named(catalog, database) {
             RegionDisplay::Columns
         } else {
             RegionDisplay::Nothing

@@ -28,7 +28,7 @@ impl Txn {
     pub(super) fn delegate_for(&self, groups: &[(Route, Vec<usize>)], commit: &Commit<'_>) -> Option<NodeId> {
         let router = &self.gateway.router;
         let node = groups.first().and_then(|(route, _)| router.far_leaseholder(route))?;
-        let is_small = !commit.large && !commit.after_bulk_load && groups.len() <= RANGES_MAX;
+        let is_small = !commit.large && !commit.after_bulk_load && !commit.is_detached && groups.len() <= RANGES_MAX;
         let is_there = || groups.iter().all(|(route, _)| router.is_led_beside(route, node));
         (is_small && router.all_know(Version::LARGE_CLUSTERS) && is_there()).then_some(node)
     }

@@ -30,6 +30,8 @@ pub(in crate::coordinator) struct Written {
     pub keys: Vec<Key>,
     /// These are many, and ascend.
     pub many: bool,
+    /// The anchor may be no written key, so only the record tells of the commit.
+    pub is_detached: bool,
     /// The spans that a bulk load has written.
     pub spans: Vec<Span>,
     /// Portions of a bulk load that may still be on their way.
@@ -78,9 +80,9 @@ impl Txn {
 }
 
 async fn finish(gateway: &Arc<Gateway>, attempt: AttemptId, anchor: &Key, written: Written, at: Option<Timestamp>) -> Result<(), KvError> {
-    let Written { keys, many, mut spans, under_way, hands_over } = written;
+    let Written { keys, many, is_detached, mut spans, under_way, hands_over } = written;
     let (router, has_early_intents): (&Arc<Router>, _) = (&gateway.router, !spans.is_empty());
-    let header = Header { attempt, read_ts: Timestamp::ZERO };
+    let header = Header::new(attempt, Timestamp::ZERO);
     let mut backoff = Backoff::new();
     if controls::off(Control::RecordFirst) {
         router.ask_all(&keys, &header, &|keys| Request::Resolve { target: attempt, at, keys }).await?;
@@ -119,7 +121,7 @@ async fn finish(gateway: &Arc<Gateway>, attempt: AttemptId, anchor: &Key, writte
         resolve_spans(router, &header, &spans, at).await?;
     }
     match at {
-        Some(_) if has_early_intents => gateway.forget_later(anchor.clone(), attempt),
+        Some(_) if has_early_intents || is_detached => gateway.forget_later(anchor.clone(), attempt),
         Some(_) => gateway.forget_behind(anchor.clone(), attempt),
         None => {}
     }

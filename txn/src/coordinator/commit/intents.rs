@@ -46,7 +46,7 @@ struct Asked {
 impl Commit<'_> {
     /// Whether the record alone commits, after all intents are in place.
     pub(super) fn is_by_record(&self) -> bool {
-        self.after_bulk_load || self.writes.iter().map(|write| write.key.len() + 2).sum::<usize>() > STAGED_KEYS_BYTES
+        self.after_bulk_load || self.is_detached || self.writes.iter().map(|write| write.key.len() + 2).sum::<usize>() > STAGED_KEYS_BYTES
     }
 }
 

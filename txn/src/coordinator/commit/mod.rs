@@ -62,6 +62,8 @@ struct Commit<'w> {
     anchor: &'w Key,
     /// Intents of a bulk load are there already, too many to list: the record alone commits.
     after_bulk_load: bool,
+    /// The keys differ in their confinement, so the record lists none of them and commits alone.
+    is_detached: bool,
     /// They are spilled intents, so the record can refuse pushes.
     has_spilled: bool,
     /// More is written than one proposal carries.
@@ -85,11 +87,12 @@ impl Txn {
             Box::pin(self.spill_rest()).await.map_err(|error| self.commit_error(error))?;
         }
         let writes = self.writes()?;
-        let bulk = self.bulk.take();
-        let (contended, begun) = (self.contended_write(&writes), Instant::now());
+        let detached = if self.bulk.is_none() { self.detached_anchor(&writes).await? } else { None };
+        let (bulk, is_detached) = (self.bulk.take(), detached.is_some());
+        let (contended, begun) = (self.contended_write(&writes).filter(|_| !is_detached), Instant::now());
         let anchor = match (&bulk, contended.or(writes.first())) {
             (Some(bulk), _) => bulk.anchor.clone(),
-            (None, Some(first)) => first.key.clone(),
+            (None, Some(first)) => detached.unwrap_or_else(|| first.key.clone()),
             (None, None) => return self.commit_without_writes().await,
         };
         self.attach_records(&anchor);
@@ -98,6 +101,7 @@ impl Txn {
             writes: &writes,
             anchor: &anchor,
             after_bulk_load: bulk.is_some(),
+            is_detached,
             has_spilled: bulk.as_ref().is_some_and(|bulk| bulk.spilled.is_some()),
             large: bytes > self.gateway.config.proposal_bytes_max,
             highest: bulk.as_ref().map_or(Timestamp::ZERO, |b| b.highest),
@@ -107,6 +111,7 @@ impl Txn {
         let written = || Written {
             keys: writes.iter().map(|w| w.key.clone()).collect(),
             many: commit.large,
+            is_detached,
             spans: bulk.as_ref().map_or_else(Vec::new, super::Bulk::spans),
             ..Written::default()
         };
@@ -218,7 +223,7 @@ impl Txn {
     async fn commit_writes(&mut self, commit: &Commit<'_>, progress: &mut Progress) -> Result<Timestamp, KvError> {
         let &Commit { writes, anchor, .. } = commit;
         let mut at = self.commit_snapshot().max(self.reads.newest_locked()).max(commit.highest).max(self.commit_floor);
-        let mut one_phase = !commit.large && !self.is_ahead(self.hint) && self.packed.is_empty();
+        let mut one_phase = !commit.large && !commit.is_detached && !self.is_ahead(self.hint) && self.packed.is_empty();
         let (mut on_the_way, mut may_delegate) = (true, true);
         let (mut backoff, mut pushes) = (Backoff::new(), 0);
         if self.long_reads {

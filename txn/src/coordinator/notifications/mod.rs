@@ -16,7 +16,7 @@
 //!
 //! * **(N1)** When `listen` returns, every notifying transaction is either in the past or announced to this gateway.
 //! * **(N2)** A notification is delivered only after its commit timestamp is past, so a read on receipt sees the commit.
-//! * **(N3)** A channel delivers in the order of commits, and each transaction once. A transaction's place is not below its commit timestamp, and lies above
+//! * **(N3)** A listener gets its channels in the order of commits, and each transaction once. A transaction's place is not below its commit timestamp, and lies above
 //!   the floors of its recipients and the start of its commit. It waits in the queue for the pending ones that may still get a place below it.
 //! * **(N4)** A transaction commits only after every subscribed gateway has acknowledged the announcement or is fenced. A gateway that never learns the
 //!   outcome ends the listeners of those channels.

@@ -6,6 +6,8 @@
 //! ```
 //! T1 is delivered. T3 may still commit below 15, so T2 waits for its outcome, and T4 waits for T2. A transaction is delivered whole, so a listener gets its
 //! notifications in the order in which they were sent.
+//!
+//! A listener with several channels gets all of them in commit order. Such channels are *linked*: their transactions also stand in one common queue.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -69,6 +71,8 @@ struct Channel<S> {
     subscription: Option<S>,
     listeners: BTreeSet<u64>,
     queue: BTreeSet<Position>,
+    /// One of its listeners has had another channel.
+    is_linked: bool,
     /// The last delivery.
     delivered: Option<Position>,
 }
@@ -81,6 +85,10 @@ pub struct Queues<S> {
     /// Only channels with listeners.
     channels: BTreeMap<Key, Channel<S>>,
     entries: BTreeMap<AttemptId, Entry>,
+    /// The queue of all linked channels.
+    linked: BTreeSet<Position>,
+    /// The channel of each listener; `None` once it has had several.
+    only_channels: BTreeMap<u64, Option<Key>>,
     /// The newest commit that any channel has delivered.
     delivered: Timestamp,
     lease: Lease,
@@ -97,6 +105,8 @@ impl<S> Queues<S> {
             next_listener: 0,
             channels: BTreeMap::new(),
             entries: BTreeMap::new(),
+            linked: BTreeSet::new(),
+            only_channels: BTreeMap::new(),
             delivered: Timestamp::ZERO,
             lease: Lease::default(),
             bytes: Arc::default(),
@@ -116,6 +126,7 @@ impl<S> Queues<S> {
     }
 
     pub fn remove_listener(&mut self, listener: u64) {
+        self.only_channels.remove(&listener);
         let channels = self.inboxes.remove(&listener).map(|inbox| inbox.channels());
         channels.iter().flatten().for_each(|channel| self.unlisten(listener, channel));
     }
@@ -125,10 +136,22 @@ impl<S> Queues<S> {
         // A listener that has lost notifications gets no more.
         let Some(inbox) = self.inboxes.get(&listener) else { return true };
         inbox.add_channel(name, Timestamp::MAX);
-        let new = || Channel { subscription: None, listeners: BTreeSet::new(), queue: BTreeSet::new(), delivered: None };
+        let new = || Channel { subscription: None, listeners: BTreeSet::new(), queue: BTreeSet::new(), is_linked: false, delivered: None };
         let channel = self.channels.entry(name.clone()).or_insert_with(new);
         channel.listeners.insert(listener);
-        channel.subscription.is_some()
+        let is_subscribed = channel.subscription.is_some();
+        let only = self.only_channels.entry(listener).or_insert_with(|| Some(name.clone()));
+        if only.as_ref() != Some(name) {
+            only.take().iter().chain([name]).for_each(|name| self.link(name));
+        }
+        is_subscribed
+    }
+
+    fn link(&mut self, name: &Key) {
+        if let Some(channel) = self.channels.get_mut(name).filter(|channel| !channel.is_linked) {
+            channel.is_linked = true;
+            self.linked.extend(&channel.queue);
+        }
     }
 
     /// Keeps the subscription that a listener has made, unless the channel has one or has lost that listener meanwhile.
@@ -151,7 +174,7 @@ impl<S> Queues<S> {
             entry.channels.remove(name);
             match entry.channels.first() {
                 Some(other) => unblocked.push(other.clone()),
-                None => _ = self.entries.remove(&id),
+                None => _ = self.dequeue(id),
             }
         }
         self.deliver(unblocked);
@@ -264,6 +287,7 @@ impl<S> Queues<S> {
         for name in &entry.channels {
             if let Some(channel) = self.channels.get_mut(name) {
                 channel.queue.insert((entry.at, id));
+                self.linked.extend(channel.is_linked.then_some((entry.at, id)));
             }
         }
         self.entries.insert(id, entry);
@@ -271,6 +295,7 @@ impl<S> Queues<S> {
 
     fn dequeue(&mut self, id: AttemptId) -> Option<Entry> {
         let entry = self.entries.remove(&id)?;
+        self.linked.remove(&(entry.at, id));
         for name in &entry.channels {
             if let Some(channel) = self.channels.get_mut(name) {
                 channel.queue.remove(&(entry.at, id));
@@ -279,24 +304,33 @@ impl<S> Queues<S> {
         Some(entry)
     }
 
-    /// Delivers the committed transactions that are first in all of their channels, beginning with these channels.
+    /// Delivers the committed transactions that are first in all of their queues, beginning with these channels.
     fn deliver(&mut self, mut channels: Vec<Key>) {
         if !self.lease.is_valid {
             return;
         }
         // A transaction with many channels is looked at once, and again only after a delivery.
         let mut blocked = BTreeSet::new();
+        channels.extend(self.first_linked_channel());
         while let Some(name) = channels.pop() {
             let Some(id) = self.first_of(&name).filter(|id| blocked.insert(*id)) else { continue };
-            let is_next = |entry: &Entry| entry.is_committed && entry.channels.iter().all(|name| self.first_of(name) == Some(id));
+            let is_first_linked = |position| !self.linked.contains(&position) || self.linked.first() == Some(&position);
+            let is_next = |entry: &Entry| {
+                entry.is_committed && is_first_linked((entry.at, id)) && entry.channels.iter().all(|name| self.first_of(name) == Some(id))
+            };
             if self.entries.get(&id).is_some_and(is_next)
                 && let Some(entry) = self.dequeue(id)
             {
                 blocked.clear();
-                channels.extend(entry.channels.iter().cloned());
+                channels.extend(entry.channels.iter().cloned().chain(self.first_linked_channel()));
                 self.hand_to_listeners(id, entry);
             }
         }
+    }
+
+    /// A channel of the first transaction in the common queue.
+    fn first_linked_channel(&self) -> Option<Key> {
+        self.entries.get(&self.linked.first()?.1)?.channels.first().cloned()
     }
 
     fn first_of(&self, channel: &Key) -> Option<AttemptId> {
@@ -317,5 +351,47 @@ impl<S> Queues<S> {
         }
         let delivery = Arc::new(Delivery { committed: at, notifications, share });
         self.listeners_of(&channels).iter().filter_map(|listener| self.inboxes.get(listener)).for_each(|inbox| inbox.push(&delivery));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use meridian_replication::api::NodeId;
+
+    use super::*;
+    use crate::api::SessionId;
+
+    /// What listeners of these channels have got after a commit on `b`, and after an earlier commit on `a` whose outcome arrives later.
+    fn received(listeners: &[&[&'static str]]) -> [Vec<String>; 2] {
+        let mut queues = Queues::<()>::new(Budget::unlimited());
+        queues.follow_lease(Lease { epoch: Some(1), is_valid: true });
+        let inboxes: Vec<Arc<Inbox>> = listeners.iter().map(|_| Arc::default()).collect();
+        for (inbox, channels) in inboxes.iter().zip(listeners) {
+            let listener = queues.add_listener(inbox.clone());
+            for channel in channels.iter().map(|name| Key::from(*name)) {
+                queues.listen(listener, &channel);
+                inbox.add_channel(&channel, Timestamp::ZERO);
+            }
+        }
+        for (id, name) in [(1, "a"), (2, "b")] {
+            let notifications = vec![Notification { channel: name.into(), payload: name.into(), sender: SessionId::default() }];
+            let announcement = Announcement { id: AttemptId(id), part: 0, channels: [name.into()].into(), notifications };
+            queues.announce(Member { node: NodeId(id as u32), epoch: 1 }, announcement, Timestamp::from_raw(5));
+        }
+        [(2, 20), (1, 10)].map(|(id, at)| {
+            queues.finish(AttemptId(id), Outcome::Committed(Timestamp::from_raw(at)));
+            let taken = |inbox: &Arc<Inbox>| std::iter::from_fn(|| inbox.take()).map(|taken| char::from(taken.payload[0])).collect();
+            inboxes.iter().map(taken).collect()
+        })
+    }
+
+    #[test]
+    fn a_listener_gets_its_channels_in_commit_order() {
+        assert_eq!(received(&[&["a", "b"]]), [[""], ["ab"]]);
+    }
+
+    #[test]
+    fn a_channel_whose_listeners_have_no_other_does_not_wait() {
+        assert_eq!(received(&[&["a", "c"], &["b"]]), [["", "b"], ["a", ""]]);
     }
 }

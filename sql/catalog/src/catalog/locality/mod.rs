@@ -24,11 +24,13 @@
 //!   zone     what CONFIGURE ZONE can say
 //!   words    localities and zones as SQL
 //!   parameters  localities in dumps
+//!   confinement  what confines a table, in dumps
 //!   region_key  rows that take their region from a parent
 //!   regional_sequence  a counter for each region, and the owners of keys
 //! ```
 
 mod areas;
+pub mod confinement;
 pub mod default_zone;
 mod migration;
 pub mod parameters;

@@ -39,9 +39,7 @@ pub fn is_internal(name: &str) -> bool {
 
 /// Adds a table's locality to its parameters, and shows its hidden region column.
 pub fn show(relation: &mut RelationDescriptor) {
-    let (Some(locality), RelationKind::Table(table), None) = (&relation.locality, &mut relation.kind, &relation.materialized) else {
-        return;
-    };
+    let (Some(locality), RelationKind::Table(table)) = (&relation.locality, &mut relation.kind) else { return };
     let (kind, detail) = match locality {
         TableLocality::Global => ("global", None),
         TableLocality::ByTable(region) => ("regional_by_table", region.clone().map(|region| (REGION, region))),

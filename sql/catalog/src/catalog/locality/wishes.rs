@@ -20,6 +20,7 @@ use meridian_txn::api::span_config::SpanConfig;
 use super::regional_sequence::{CLAIM_INDEX, KeyOwners};
 use super::{Regions, TableLocality, Zone};
 use crate::catalog::colocation::{Buckets, area};
+use crate::catalog::companion::companion_index;
 use crate::catalog::descriptor::*;
 use crate::catalog::keys::guard_index;
 use crate::catalog::keys::{SEQUENCE_STORAGE, index_prefix, partition_prefix, table_prefix};
@@ -85,7 +86,8 @@ pub(super) fn of_table_with(
     for index in table.all_indexes() {
         if let Some(zone) = &index.zone {
             let chunks = (has_chunks && index.id == table.primary.id).then_some(large_values::INDEX);
-            for id in [index.id, guard_index(index.id)].into_iter().chain(chunks) {
+            let companion = index.companion().map(|_| companion_index(index.id));
+            for id in [index.id, guard_index(index.id)].into_iter().chain(chunks).chain(companion) {
                 stretches.lay(&index_prefix(table.storage_id, id), zone);
             }
         }
@@ -129,7 +131,8 @@ pub fn of_sequences(zones: BTreeMap<Vec<u8>, Zone>) -> Wishes {
 fn numbered(table: &TableDescriptor, number: i32, has_chunks: bool) -> Vec<Vec<u8>> {
     let indexes = table.kept_indexes().filter(|index| Buckets::of(index).is_none()).map(|index| index.id);
     let chunks = (has_chunks && Buckets::of(&table.primary).is_none()).then_some(large_values::INDEX);
-    indexes.chain(chunks).map(|index| partition_prefix(table.storage_id, index, number)).collect()
+    let companions = table.companions().filter(|_| Buckets::of(&table.primary).is_none());
+    indexes.chain(chunks).chain(companions).map(|index| partition_prefix(table.storage_id, index, number)).collect()
 }
 
 /// Neighbours, from where each begins; the last one ends with the table.

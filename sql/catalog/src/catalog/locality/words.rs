@@ -21,18 +21,25 @@ pub fn locality_words(table: &TableDescriptor, locality: &TableLocality) -> Stri
 
 /// What stands behind `CONFIGURE ZONE USING`, one variable a line.
 pub fn zone_words(zone: &Zone) -> Vec<String> {
-    let number = |name: &str, value: Option<u32>| value.map(|value| format!("{name} = {value}"));
-    let text = |name: &str, value: Option<String>| value.map(|value| format!("{name} = {}", quote_literal(&value)));
+    let words = |(name, value): (&str, String)| {
+        let is_list = value.starts_with(['[', '{']);
+        format!("{name} = {}", if is_list { quote_literal(&value) } else { value })
+    };
+    zone_variables(zone).into_iter().map(words).collect()
+}
+
+/// The variables that a zone sets, with their values as text.
+pub(super) fn zone_variables(zone: &Zone) -> Vec<(&'static str, String)> {
     let all = [
-        zone.range_mib.map(|mib| format!("range_max_bytes = {}", u64::from(mib) << 20)),
-        zone.global_reads.map(|on| format!("global_reads = {on}")),
-        number("num_replicas", zone.replicas),
-        number("num_voters", zone.voters),
-        text("constraints", zone.constraints.as_deref().map(shares)),
-        text("voter_constraints", zone.voter_constraints.as_deref().map(shares)),
-        text("lease_preferences", zone.lease_preferences.as_deref().map(preferences)),
+        ("range_max_bytes", zone.range_mib.map(|mib| (u64::from(mib) << 20).to_string())),
+        ("global_reads", zone.global_reads.map(|on| on.to_string())),
+        ("num_replicas", zone.replicas.map(|count| count.to_string())),
+        ("num_voters", zone.voters.map(|count| count.to_string())),
+        ("constraints", zone.constraints.as_deref().map(shares)),
+        ("voter_constraints", zone.voter_constraints.as_deref().map(shares)),
+        ("lease_preferences", zone.lease_preferences.as_deref().map(preferences)),
     ];
-    all.into_iter().flatten().collect()
+    all.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
 }
 
 fn joined(constraints: &[Constraint], between: &str) -> String {

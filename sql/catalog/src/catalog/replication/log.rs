@@ -111,6 +111,12 @@ pub async fn pages_after(txn: &mut dyn KvTxn, position: u64, limit: u64) -> Resu
     }
 }
 
+/// The log neither has nor will get a transaction below this position.
+pub async fn oldest_position(txn: &mut dyn KvTxn) -> Result<Timestamp> {
+    let Some(head) = super::state::read::<Head>(txn, &[]).await? else { return Ok(txn.read_timestamp()) };
+    Ok(pages_after(txn, head.trimmed.1, 1).await?.concat().first().map_or(head.ordered, |oldest| oldest.recorded.position))
+}
+
 /// Whether the log has a transaction from before `time`, or may yet get one.
 pub(crate) async fn keeps_changes_before(txn: &mut dyn KvTxn, time: Timestamp) -> Result<bool> {
     let Some(head) = super::state::read::<Head>(txn, &[]).await? else { return Ok(false) };

@@ -23,6 +23,7 @@ use super::remove::kind_word;
 use super::rename::{StoredName, sequence_text};
 use super::{DdlRun, Job, JobError};
 use crate::catalog::colocation::is_hidden;
+use crate::catalog::companion::is_companion_option;
 use crate::catalog::descriptor::*;
 use crate::catalog::vector_index::is_codebook;
 use crate::catalog::{partition, row_ttl};
@@ -148,7 +149,9 @@ impl DdlRun<'_> {
                     set_options(&mut index.options, options);
                 }
                 AlterAction::ResetParameters(names) => {
-                    index.options.retain(|option| !names.contains(&option.0) || is_codebook(option) || is_hidden(option));
+                    index.options.retain(|option| {
+                        !names.contains(&option.0) || is_codebook(option) || is_hidden(option) || is_companion_option(option)
+                    });
                 }
                 AlterAction::AttachIndex(other) => {
                     let oid = index.oid;

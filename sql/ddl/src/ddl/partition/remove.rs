@@ -31,7 +31,9 @@ impl DdlRun<'_> {
             }
         }
         if let Some(table) = table.table().filter(|_| self.catalog().forms.allows(large_values::SINCE)) {
-            numbers.iter().for_each(|number| self.changes.discard_partition(table.storage_id, large_values::INDEX, *number));
+            for hidden in table.companions().chain([large_values::INDEX]) {
+                numbers.iter().for_each(|number| self.changes.discard_partition(table.storage_id, hidden, *number));
+            }
         }
     }
 

@@ -12,6 +12,7 @@
 //! commits: they are locked, or validated.
 
 mod centroids;
+mod companions;
 mod entries;
 mod inside;
 mod online;
@@ -28,6 +29,7 @@ use meridian_txn::api::{Columns, Expect, Get, Got, LockStrength, LockWait, Locki
 use rustc_hash::FxHashSet;
 
 pub use self::centroids::train_codebook;
+pub use self::companions::{IndexWriters, build_companions};
 pub use self::inside::{fill_if_small, fill_inside};
 pub use self::online::{FillState, fill, resume_fill};
 use self::sorted::EntrySorter;
@@ -166,11 +168,10 @@ impl<'t> Filling<'t> {
     }
 
     fn duplicated(&self, values: &[Datum], cx: &ExecContext<'_>) -> SqlError {
-        let text = key_text(self.table, self.index, values);
         let holder = holder(&cx.catalog, &self.writer.relation, values.first());
         let name = index_name(holder, self.index);
         SqlError::new(SqlState::UNIQUE_VIOLATION, format!("could not create unique index \"{name}\""))
-            .detail(format!("Key {text} is duplicated."))
+            .row_detail(key_text(holder.id, self.table, self.index, values).map(|key| format!("Key {key} is duplicated.")))
             .of_relation(&cx.catalog, holder)
             .constraint(name)
     }

@@ -6,7 +6,7 @@ use super::index_calls::{computes_with_calls, index_role, value_as};
 use crate::catalog::descriptor::{ColumnDescriptor, MARKER, Partitioned, RelationDescriptor};
 use crate::catalog::partition::{NOT_NULL, holder};
 use crate::deparse::column_text;
-use crate::error::{Result, SqlError, SqlState};
+use crate::error::{Result, RowValues, SqlError, SqlState};
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::eval::eval;
 use crate::exec::subquery::eval_suspending;
@@ -120,7 +120,7 @@ fn must_hold(name: &str, value: &Datum, relation: &RelationDescriptor, row: &[Da
     let holder = holder(&cx.catalog, relation, row.first());
     let message = format!("new row for relation \"{}\" violates check constraint \"{name}\"", holder.name);
     Err(SqlError::new(SqlState::CHECK_VIOLATION, message)
-        .detail(failing_row(relation, row, cx))
+        .row_detail(failing_row(relation, row, cx))
         .of_relation(&cx.catalog, holder)
         .constraint(name))
 }
@@ -181,7 +181,7 @@ pub fn must_stay_in_partition(relation: &RelationDescriptor, checks: &RowChecks,
 /// `44000`
 fn is_outside(view: &str, relation: &RelationDescriptor, row: &[Datum], cx: &ExecContext<'_>) -> SqlError {
     let error = SqlError::new(SqlState::of("44000"), format!("new row violates check option for view \"{view}\""));
-    error.detail(failing_row(relation, row, cx))
+    error.row_detail(failing_row(relation, row, cx))
 }
 
 /// `23502`
@@ -189,7 +189,7 @@ fn is_null(relation: &RelationDescriptor, column: &str, row: &[Datum], cx: &Exec
     let holder = holder(&cx.catalog, relation, row.first());
     let message = format!("null value in column \"{column}\" of relation \"{}\" violates not-null constraint", holder.name);
     SqlError::new(SqlState::NOT_NULL_VIOLATION, message)
-        .detail(failing_row(relation, row, cx))
+        .row_detail(failing_row(relation, row, cx))
         .of_relation(&cx.catalog, holder)
         .column(column)
 }
@@ -216,7 +216,8 @@ fn must_have_partition(relation: &RelationDescriptor, partitioned: &Partitioned,
     let values: Vec<String> = key.iter().map(|(column, value)| value::to_text(value, column.ty, &cx.session)).collect();
     let message = format!("no partition of relation \"{}\" found for row", owner.map_or(&relation.name, |owner| &owner.name));
     let detail = format!("Partition key of the failing row contains ({}) = ({}).", names.join(", "), values.join(", "));
-    let error = SqlError::new(SqlState::CHECK_VIOLATION, message).detail(detail);
+    let error =
+        SqlError::new(SqlState::CHECK_VIOLATION, message).row_detail(RowValues::new(owner.map_or(relation.id, |owner| owner.id), detail));
     Err(if let Some(owner) = owner { error.of_relation(&cx.catalog, owner) } else { error })
 }
 
@@ -227,11 +228,11 @@ fn must_be_within(relation: &RelationDescriptor, row: &[Datum], cx: &ExecContext
         return Ok(());
     }
     let message = format!("new row for relation \"{}\" violates partition constraint", relation.name);
-    Err(SqlError::new(SqlState::CHECK_VIOLATION, message).detail(failing_row(relation, row, cx)).of_relation(&cx.catalog, relation))
+    Err(SqlError::new(SqlState::CHECK_VIOLATION, message).row_detail(failing_row(relation, row, cx)).of_relation(&cx.catalog, relation))
 }
 
 /// `Failing row contains (…).`
-fn failing_row(relation: &RelationDescriptor, row: &[Datum], cx: &ExecContext<'_>) -> String {
+fn failing_row(relation: &RelationDescriptor, row: &[Datum], cx: &ExecContext<'_>) -> RowValues {
     let columns = relation.table().map_or(&[] as &[_], |t| &t.columns);
     let fields: Vec<String> = relation
         .visible_positions()
@@ -250,5 +251,5 @@ fn failing_row(relation: &RelationDescriptor, row: &[Datum], cx: &ExecContext<'_
             text
         })
         .collect();
-    format!("Failing row contains ({}).", fields.join(", "))
+    RowValues::new(relation.id, format!("Failing row contains ({}).", fields.join(", ")))
 }

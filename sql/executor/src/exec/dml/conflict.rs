@@ -144,7 +144,8 @@ impl<'a> Upsert<'a> {
             keys.extend(of_row.iter().filter(|e| writer.is_checked(e)).map(|e| e.key.clone()));
             entries.push(of_row);
         }
-        if conflict.update.is_none() && !cx.autocommit {
+        let skips_in_block = conflict.update.is_none() && !cx.autocommit;
+        if skips_in_block {
             writer.learn_taken(&keys, &mut known, cx).await?;
             // The plain reads above do not see that the statement, or a nested one, has deleted a key.
             for key in &keys {
@@ -162,6 +163,7 @@ impl<'a> Upsert<'a> {
             None => (LockStrength::NoKeyUpdate, &[][..]),
         };
         let new: Vec<Bytes> = keys.iter().filter(|key| insert.table.by_row().is_some() && is_untouched(key, cx)).cloned().collect();
+        let untouched: Vec<Bytes> = keys.iter().filter(|key| skips_in_block && is_untouched(key, cx)).cloned().collect();
         let locks = KeyLocks { writer, strength, arbiters };
         let needs_all = |entry: &Entry| !writer.is_checked(entry) || self.is_arbiter(entry);
         let stored = if entries.iter().flatten().all(needs_all) || keys.iter().any(|key| cx.txn.would_guess(key)) {
@@ -170,10 +172,27 @@ impl<'a> Upsert<'a> {
             Box::pin(self.lock_arbiters_first(&locks, keys, &entries, releasable, &mut known, cx)).await?
         };
         releasable.extend(new);
+        self.unlock_skipped(untouched, &entries, &mut known, cx).await;
         let mut rows = self.first_page(&mut entries, stored, cx)?;
         cx.load_rows(&mut rows, &writer.reader, true).await?;
         let existing = rows.into_iter().map(|(asked, key, row)| Ok((asked, writer.decode(&key, &row)?))).collect::<Result<_>>()?;
         Ok(Locked { entries, known, existing })
+    }
+
+    /// Releases those of the new `locks` that only skipped rows have asked for.
+    async fn unlock_skipped(&self, mut locks: Vec<Bytes>, entries: &[Vec<Entry>], known: &mut UniqueKeys, cx: &mut ExecContext<'_>) {
+        let is_skipped = |of_row: &&Vec<Entry>| of_row.iter().any(|e| self.is_arbiter(e) && matches!(known.get(&e.key), Some(Some(_))));
+        if locks.is_empty() || !entries.iter().any(|of_row| is_skipped(&of_row)) {
+            return;
+        }
+        let needed: FxHashSet<&Bytes> = entries.iter().filter(|of_row| !is_skipped(of_row)).flatten().map(|entry| &entry.key).collect();
+        locks.retain(|key| !needed.contains(key) && cx.txn.lock_strength(key).is_some());
+        for key in &locks {
+            if known.get(key) == Some(&None) {
+                known.remove(key);
+            }
+        }
+        cx.txn.unlock(&locks).await;
     }
 
     /// A row that is not inserted needs only its keys in the arbiters. The statement neither waits for its other keys nor keeps them locked.

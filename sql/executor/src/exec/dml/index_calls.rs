@@ -88,6 +88,7 @@ impl TableWriter {
                 self.put_entries(at, &row, true, &mut entries)?;
             }
         }
+        self.add_companions(&mut entries)?;
         Ok(entries)
     }
 }

@@ -375,6 +375,7 @@ async fn insert_or(
     let upsert = Upsert { writer, insert, conflict };
     let mut locked = upsert.lock(&mut rows, !searches_before_placing(insert, cx)?, cx).await?;
     touched.load(writer, locked.existing.values().map(Vec::as_slice), cx).await?;
+    let companions = writer.lock_companions(locked.existing.values().map(Vec::as_slice).collect(), cx).await?;
     let width = writer.reader.width;
     let mut written = RowBatch::new(if returns_update_flag(insert) { 2 * width + 1 } else { width });
     let (mut done, mut bytes) = (0, 0);
@@ -403,7 +404,10 @@ async fn insert_or(
         must_stay_in_partition(&insert.table, &insert.checks, &new, cx)?;
         fk::region_key::place_one(&insert.table, (Some(&old), &mut new), cx).await?;
         check_constraints(&insert.table, &insert.checks, &mut new, cx)?;
-        let before = writer.entries(&old, &insert.checks, cx)?;
+        let mut before = writer.entries(&old, &insert.checks, cx)?;
+        if writer.has_companions() {
+            Box::pin(writer.use_stored_entries(vec![&mut before], &companions, cx)).await?;
+        }
         let after = writer.entries(&new, &insert.checks, cx)?;
         writer.learn(writer.keys_to_learn(&before, &after), &mut locked.known, cx).await?;
         writer.update((&old, &before), (&new, after), &mut locked.known, cx)?;

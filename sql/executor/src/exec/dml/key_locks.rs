@@ -3,14 +3,16 @@
 //! A transaction that deletes or changes a row locks the row at once, and needs the row's entries in secondary indexes only when it commits. So a statement
 //! must never wait for a row while it holds an entry that may be that row's: the two would deadlock. Rows and entries are asked for in one round, the
 //! rows without waiting. If a row is busy, the statement releases what it has just locked, waits for the rows alone, and asks again.
+//! It does the same if a key is taken by a row that another transaction is changing ([`key_owners`]).
 
 use bytes::Bytes;
-use meridian_txn::api::{Columns, Get, Got, LockStrength, LockWait, Locking};
-use rustc_hash::FxHashMap;
+use meridian_txn::api::{ChangedSince, Columns, Get, Got, LockStrength, LockWait, Locking};
+use rustc_hash::{FxHashMap, FxHashSet};
 
+use super::key_owners;
 use super::writer::{TableWriter, UniqueKeys};
 use crate::error::Result;
-use crate::exec::context::{ExecContext, table_of};
+use crate::exec::context::ExecContext;
 use crate::exec::fk::global_parents::ParentWriter;
 
 /// Primary keys and rows without their large values, by the key under which each was asked for.
@@ -46,6 +48,9 @@ impl KeyLocks<'_> {
             && self.is_row(key)
         {
             let got = cx.get_one(&self.get(key, cx.lock_wait(LockWait::Block(None)))).await?;
+            if cx.txn.has_guessed() && got != Got::Value(None) {
+                Box::pin(key_owners::changing(vec![key.clone()], ChangedSince::Now, cx)).await?;
+            }
             known.insert(key.clone(), if let Got::Value(value) = got { value } else { None });
             return Ok(FxHashMap::default());
         }
@@ -89,12 +94,15 @@ impl KeyLocks<'_> {
             let by_entry = self.owners(&keys, &seen)?.into_iter().map(|(_, row)| row);
             parent.exclude_children(&by_key.map(|(key, _)| key.clone()).chain(by_entry).collect::<Vec<_>>(), cx).await?;
         }
+        let mut awaited = FxHashSet::default();
         loop {
             let got = cx.get(keys.iter().map(|key| self.get(key, if self.is_row(key) { row_wait } else { entry_wait })).collect()).await?;
             let owners = self.owners(&keys, &got)?;
             new_locks.extend(owners.iter().map(|(_, row)| row).filter(|row| cx.txn.lock_strength(row).is_none()).cloned());
             let owner_rows = cx.get(owners.iter().map(|(_, row)| self.get(row, row_wait)).collect()).await?;
-            if !got.iter().chain(&owner_rows).any(|got| *got == Got::Skipped) {
+            let is_busy = got.iter().chain(&owner_rows).any(|got| *got == Got::Skipped);
+            let changing = if is_busy { Vec::new() } else { self.changing_owners(&keys, &got, &awaited, cx).await? };
+            if !is_busy && changing.is_empty() {
                 let found =
                     keys.iter().zip(&got).filter(|(key, _)| self.is_row(key) && self.is_arbiter(0)).map(|(key, got)| (key, key, got));
                 let rows = present(found.chain(owners.iter().zip(&owner_rows).map(|((entry, row), got)| (entry, row, got))));
@@ -107,6 +115,11 @@ impl KeyLocks<'_> {
             cx.txn.unlock(&held).await;
             if releasable.is_none() {
                 return Ok(None);
+            }
+            if !is_busy {
+                awaited.extend(changing.iter().cloned());
+                key_owners::wait_for_writers(changing, cx).await?;
+                continue;
             }
             let mut rows: Vec<&Bytes> = keys.iter().filter(|key| self.is_row(key)).chain(owners.iter().map(|(_, row)| row)).collect();
             rows.sort_unstable();
@@ -128,19 +141,34 @@ impl KeyLocks<'_> {
 
     /// The entries of secondary arbiters that are there, each with the primary key of its row.
     fn owners(&self, keys: &[Bytes], got: &[Got]) -> Result<Vec<(Bytes, Bytes)>> {
-        let (layouts, mut owners) = (&self.writer.layouts, Vec::new());
-        for layout in (1..layouts.len()).filter(|at| self.is_arbiter(*at)).map(|at| &layouts[at]) {
-            let table = table_of(&self.writer.relation)?;
-            let reader = layout.reader(table, &table.primary.keys.iter().map(|k| k.column).collect::<Vec<_>>())?;
-            for (key, got) in keys.iter().zip(got).filter(|(key, _)| layout.has_key(key)) {
-                let Got::Value(Some(value)) = got else { continue };
-                let mut primary = Vec::new();
-                reader.read(key, value, &mut primary)?;
-                owners.push((key.clone(), layouts[0].key_of_values(&primary)?));
-            }
-        }
-        Ok(owners)
+        let is_wanted = |key: &Bytes| !self.is_row(key) && self.is_in_arbiter(key);
+        let entries = taken(keys, got).filter(|(key, _)| is_wanted(key));
+        entries.map(|(key, value)| Ok((key.clone(), key_owners::owner_of(self.writer, key, value)?))).collect()
     }
+
+    fn is_in_arbiter(&self, key: &[u8]) -> bool {
+        self.writer.layouts.iter().any(|layout| self.arbiters.contains(&layout.id) && layout.has_key(key))
+    }
+
+    /// The rows that have one of `keys` outside the arbiters, and that other transactions are changing. The statement waits once for each row, so
+    /// that a steady stream of writers cannot starve it.
+    async fn changing_owners(
+        &self,
+        keys: &[Bytes],
+        got: &[Got],
+        awaited: &FxHashSet<Bytes>,
+        cx: &mut ExecContext<'_>,
+    ) -> Result<Vec<Bytes>> {
+        let entries = taken(keys, got).filter(|(key, _)| !self.is_in_arbiter(key) && cx.txn.own_write(key).is_none());
+        let mut rows = entries.map(|(key, value)| key_owners::owner_of(self.writer, key, value)).collect::<Result<Vec<_>>>()?;
+        rows.retain(|row| !awaited.contains(row));
+        key_owners::changing(rows, ChangedSince::Now, cx).await
+    }
+}
+
+/// Those of `keys` that are there, with their values.
+fn taken<'k>(keys: &'k [Bytes], got: &'k [Got]) -> impl Iterator<Item = (&'k Bytes, &'k Bytes)> {
+    keys.iter().zip(got).filter_map(|(key, got)| if let Got::Value(Some(value)) = got { Some((key, value)) } else { None })
 }
 
 /// The rows that are there. `found`: the key under which each was asked for, its own, and the row.

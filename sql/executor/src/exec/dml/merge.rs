@@ -169,6 +169,13 @@ impl Change {
         }
     }
 
+    fn old_entries(&mut self) -> Option<&mut Vec<Entry>> {
+        match self {
+            Change::Update { before: entries, .. } | Change::Delete { entries, .. } => Some(entries),
+            Change::Insert { .. } => None,
+        }
+    }
+
     /// Adds the unique keys to read and the locks to take before the change is applied.
     fn prepare(&self, writer: &TableWriter, keys: &mut Vec<Bytes>, locks: &mut UpdateLocks) -> Result<()> {
         match self {
@@ -322,6 +329,10 @@ impl Operator for MergeOperator {
         }
         if merge.table.region_key().is_some() {
             Box::pin(place(merge, &writer, changes.iter_mut().map(|(change, ..)| change).collect(), cx)).await?;
+        }
+        if writer.has_companions() {
+            let old = changes.iter_mut().filter_map(|(change, ..)| change.old_entries()).collect();
+            Box::pin(writer.use_stored_entries(old, &UniqueKeys::default(), cx)).await?;
         }
         changes.iter().try_for_each(|(change, ..)| change.prepare(&writer, &mut keys, &mut locks))?;
         locks.take(&writer, cx).await?;

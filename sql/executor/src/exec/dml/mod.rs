@@ -14,12 +14,14 @@
 
 mod changed_keys;
 pub mod checks;
+pub(super) mod companions;
 mod conflict;
 pub mod delete;
 pub(crate) mod index_calls;
 pub mod insert;
 pub mod key_changes;
 mod key_locks;
+pub(super) mod key_owners;
 pub mod loader;
 pub mod merge;
 mod page_changes;

@@ -86,6 +86,9 @@ impl PageWriter {
         if !is_alone || runs_statements || !has_whole_rows || is_streamed || scan.table.by_row().is_some() || writer.has_building_index() {
             return Ok(None);
         }
+        if writer.has_companions() {
+            return Ok(None);
+        }
         let strength = scan.lock.map_or(LockStrength::Update, |lock| lock.strength);
         let (checks, update) = match &plan.node {
             Node::Update(_) if strength == LockStrength::Update && !cx.kv.version().allows(Version::EXACT_BULK_LOCKS) => return Ok(None),

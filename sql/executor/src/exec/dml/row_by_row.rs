@@ -207,6 +207,9 @@ impl Running {
             return Ok(self.rest.take());
         }
         let Some(batch) = self.pull(source, plan, cx).await? else { return Ok(None) };
+        if matches!(plan.node, Node::Update(_) | Node::Delete(_)) {
+            self.writer.lock_companions_ahead(batch.rows().collect(), cx).await?;
+        }
         let Node::Insert(insert) = &plan.node else { return Ok(Some(batch)) };
         let rows = new_rows(insert, &batch)?;
         if insert.conflict.is_none() {

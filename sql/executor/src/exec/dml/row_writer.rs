@@ -32,7 +32,7 @@ pub(crate) struct RowWriter {
     /// `None` for a view, whose INSTEAD OF triggers take the rows.
     pub table: Option<Arc<TableWriter>>,
     pub triggers: TableTriggers,
-    /// Unique keys that were locked ahead, with their values at that time.
+    /// Unique keys or companions that were locked ahead, with their values at that time.
     locked: UniqueKeys,
 }
 
@@ -83,6 +83,14 @@ impl RowWriter {
             keys.extend(complete.filter_map(|layout| layout.key(row).ok()));
         }
         KeyLocks { writer, strength: LockStrength::NoKeyUpdate, arbiters: &[] }.take(keys, &mut self.locked, cx).await.map(drop)
+    }
+
+    /// The same for the companions of the rows that are changed next.
+    pub async fn lock_companions_ahead(&mut self, rows: Vec<&[Datum]>, cx: &mut ExecContext<'_>) -> Result<()> {
+        if let Some(writer) = &self.table {
+            self.locked = writer.lock_companions(rows, cx).await?;
+        }
+        Ok(())
     }
 
     /// The relation whose triggers fire for a new version of a row.
@@ -268,8 +276,11 @@ impl RowWriter {
         {
             Box::pin(self.load_values(old, new, cx)).await?;
         }
-        let (before, after) = (writer.entries_with_calls(old, checks, cx).await?, writer.entries_with_calls(new, checks, cx).await?);
+        let (mut before, after) = (writer.entries_with_calls(old, checks, cx).await?, writer.entries_with_calls(new, checks, cx).await?);
         must_be_unchanged(writer, old, "updated", cx).await?;
+        if writer.has_companions() {
+            Box::pin(writer.use_stored_entries(vec![&mut before], &self.locked, cx)).await?;
+        }
         lock_for_key_change(writer, &before, &after, cx).await?;
         let mut known = UniqueKeys::default();
         writer.learn(writer.keys_to_learn(&before, &after), &mut known, cx).await?;
@@ -299,11 +310,14 @@ impl RowWriter {
 
     async fn remove(&self, old: &[Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
         let Some(writer) = &self.table else { return Ok(()) };
-        let (entries, old) = (writer.entries_with_calls(old, checks, cx).await?, &mut Cow::Borrowed(old));
+        let (mut entries, old) = (writer.entries_with_calls(old, checks, cx).await?, &mut Cow::Borrowed(old));
         if writer.needs_deleted_values(cx) {
             Box::pin(self.load_values(old, &mut [], cx)).await?;
         }
         must_be_unchanged(writer, old, "deleted", cx).await?;
+        if writer.has_companions() {
+            Box::pin(writer.use_stored_entries(vec![&mut entries], &self.locked, cx)).await?;
+        }
         lock_for_key_change(writer, &entries, &[], cx).await?;
         let mut known = UniqueKeys::default();
         writer.learn(writer.keys_to_learn(&entries, &[]), &mut known, cx).await?;

@@ -94,7 +94,10 @@ impl Writing {
             }
         }
         fk::region_key::place_one(&update.table, (Some(old), new), cx).await?;
-        let ((before, after), mut known) = (self.entries(update, old, new, cx)?, UniqueKeys::default());
+        let ((mut before, after), mut known) = (self.entries(update, old, new, cx)?, UniqueKeys::default());
+        if self.writer.has_companions() {
+            Box::pin(self.writer.use_stored_entries(vec![&mut before], &UniqueKeys::default(), cx)).await?;
+        }
         let mut locks = UpdateLocks::default();
         if self.writer.is_referenced() {
             locks.add(&self.writer, &before, &after)?;
@@ -214,10 +217,6 @@ impl Operator for UpdateOperator {
         for (source, mut new) in batch.rows().zip(rows) {
             let old = &source[..width];
             let (before, after) = writing.entries(update, old, &mut new, cx)?;
-            moved.extend(writer.keys_to_learn(&before, &after));
-            if writer.is_referenced() {
-                locks.add(writer, &before, &after)?;
-            }
             // The first entry is the row itself.
             if let (true, Some(old), Some(new)) = (moves, before.first(), after.first())
                 && old.key != new.key
@@ -225,6 +224,16 @@ impl Operator for UpdateOperator {
                 self.changed.insert(new.key.clone());
             }
             changes.push((before, new, after));
+        }
+        if writer.has_companions() {
+            let old = changes.iter_mut().map(|(before, ..)| before).collect();
+            Box::pin(writer.use_stored_entries(old, &UniqueKeys::default(), cx)).await?;
+        }
+        for (before, _, after) in &changes {
+            moved.extend(writer.keys_to_learn(before, after));
+            if writer.is_referenced() {
+                locks.add(writer, before, after)?;
+            }
         }
         locks.take(writer, cx).await?;
         let mut known = UniqueKeys::default();

@@ -6,12 +6,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use meridian_clock::controls::{self, Control};
 use meridian_clock::thresholds::LINEAR_KNOWN_KEYS;
-use meridian_txn::api::{Columns, Expect, Get, Got, LockStrength};
+use meridian_txn::api::{ChangedSince, Columns, Expect, Get, Got, LockStrength};
 use rustc_hash::FxHashMap;
 
 use super::describe::unique_violation;
 use super::index_calls::computes_with_calls;
 use super::key_locks::KeyLocks;
+use super::key_owners;
 use crate::catalog::descriptor::{IndexDescriptor, IndexKey, IndexState, RelationDescriptor};
 use crate::error::{Result, SqlError};
 use crate::exec::context::{ExecContext, kv_error, table_of};
@@ -39,6 +40,8 @@ pub struct TableWriter {
     expressions: Vec<usize>,
     /// Places among the layouts of the unique indexes that are still being built.
     building: Vec<usize>,
+    /// Places among the layouts of the indexes that have companions.
+    pub(super) companions: Vec<usize>,
     /// Rows are stored with the ID of their transaction.
     records_xmin: bool,
     /// The ids of the columns whose large values are stored apart.
@@ -164,9 +167,20 @@ impl TableWriter {
         let is_building =
             |index: &IndexDescriptor| index.unique && index.state != IndexState::Public && !controls::off(Control::IndexEntryOwner);
         let building = table.kept_indexes().enumerate().filter(|(_, index)| is_building(index)).map(|(at, _)| at).collect();
+        let companions = table.kept_indexes().enumerate().filter(|(_, index)| index.companion().is_some()).map(|(at, _)| at).collect();
         let records_xmin = relation.initial_xmin().is_some();
         let large_columns = crate::catalog::large_values::columns(table);
-        Ok(TableWriter { relation: relation.clone(), layouts, reader, hidden_key, expressions, building, records_xmin, large_columns })
+        Ok(TableWriter {
+            relation: relation.clone(),
+            layouts,
+            reader,
+            hidden_key,
+            expressions,
+            building,
+            companions,
+            records_xmin,
+            large_columns,
+        })
     }
 
     /// Takes the transaction's ID if the table records `xmin`, and makes room in its buffer. Must be called before a row or a batch is written.
@@ -279,7 +293,10 @@ impl TableWriter {
         let columns = &table_of(&self.relation)?.columns;
         let changed = || ordinals.iter().copied().chain(checks.generated.iter().map(|(ordinal, _)| *ordinal)).map(|at| columns[at].id);
         let conditional = |layout: &IndexLayout| checks.predicates.iter().any(|(id, _)| *id == layout.id);
-        Ok(self.layouts.iter().map(|l| l.primary || conditional(l) || changed().any(|column| l.holds(column))).collect())
+        let is_touched = |(at, l): (usize, &IndexLayout)| {
+            l.primary || self.companions.contains(&at) || conditional(l) || changed().any(|column| l.holds(column))
+        };
+        Ok(self.layouts.iter().enumerate().map(is_touched).collect())
     }
 
     fn entries_where(
@@ -300,6 +317,7 @@ impl TableWriter {
             }
             self.put_entries(at, &row, primary_value, &mut entries)?;
         }
+        self.add_companions(&mut entries)?;
         Ok(entries)
     }
 
@@ -316,24 +334,27 @@ impl TableWriter {
         Ok(())
     }
 
-    /// Notes which of `keys` are taken, for who leaves their rows alone: others may go on referring to them.
+    /// Notes which of `keys` are taken, without a lock. It leaves out those whose rows other transactions are changing or have changed.
     pub async fn learn_taken(&self, keys: &[Bytes], known: &mut UniqueKeys, cx: &mut ExecContext<'_>) -> Result<()> {
         let look = keys.iter().map(|key| Get { key: key.clone(), columns: Columns::Existence, lock: None }).collect();
         cx.txn.glance(true);
         let seen = cx.get(look).await;
         cx.txn.glance(false);
-        let there = keys.iter().zip(seen?).filter(|(_, got)| matches!(got, Got::Value(Some(_))));
-        let mut taken: Vec<Bytes> = there.map(|(key, _)| key.clone()).collect();
-        taken.sort_unstable();
-        taken.dedup();
-        // Without a lock: two who leave a row alone and then want it FOR UPDATE would wait for each other. A strict commit looks whether it is still there.
-        let gets = taken.iter().map(|key| Get { key: key.clone(), columns: Columns::Existence, lock: None }).collect();
-        let got = cx.get(gets).await?;
-        for (key, got) in taken.into_iter().zip(got) {
-            if matches!(got, Got::Value(Some(_))) {
-                known.insert(key, Some(Bytes::new()));
+        let mut owned = Vec::new();
+        for (key, got) in keys.iter().zip(seen?) {
+            if let Got::Value(Some(value)) = got {
+                owned.push((key_owners::owner_of(self, key, &value)?, key));
             }
         }
+        owned.sort_unstable();
+        owned.dedup();
+        let changing = key_owners::changing(owned.iter().map(|(row, _)| row.clone()).collect(), ChangedSince::Snapshot, cx).await?;
+        owned.retain(|(row, _)| changing.binary_search(row).is_err());
+        // Without a lock: two who leave a row alone and then want it FOR UPDATE would wait for each other. A strict commit looks whether it is still there.
+        let got =
+            cx.get(owned.iter().map(|(_, key)| Get { key: (*key).clone(), columns: Columns::Existence, lock: None }).collect()).await?;
+        let there = owned.into_iter().zip(got).filter(|(_, got)| matches!(got, Got::Value(Some(_))));
+        known.extend(there.map(|((_, key), _)| (key.clone(), Some(Bytes::new()))));
         Ok(())
     }
 
@@ -466,13 +487,17 @@ impl TableWriter {
         count_written(self.relation.id, TableAccess::Delete, rows.len(), cx);
         cx.spill_writes().await?;
         self.record_deletes(rows, cx)?;
-        if self.building.is_empty() && !computes_with_calls(checks) {
+        if self.building.is_empty() && !computes_with_calls(checks) && !self.has_companions() {
             return self.remove_rows(rows.iter().copied(), checks, cx);
         }
-        let (mut entries, mut known) = (Vec::new(), UniqueKeys::default());
+        let (mut by_row, mut known) = (Vec::with_capacity(rows.len()), UniqueKeys::default());
         for row in rows {
-            entries.extend(self.entries_with_calls(row, checks, cx).await?);
+            by_row.push(self.entries_with_calls(row, checks, cx).await?);
         }
+        if self.has_companions() {
+            Box::pin(self.use_stored_entries(by_row.iter_mut().collect(), &UniqueKeys::default(), cx)).await?;
+        }
+        let entries: Vec<Entry> = by_row.into_iter().flatten().collect();
         Box::pin(self.learn(self.keys_to_learn(&entries, &[]), &mut known, cx)).await?;
         entries.iter().try_for_each(|entry| self.remove_entry(entry, &mut known, cx))
     }

@@ -269,11 +269,13 @@ impl<'a> Rule<'a> {
     }
 
     /// `23P01` about a row with this key, in the name of its partition.
-    fn error(&self, message: &str, detail: String, key: &[Datum], cx: &ExecContext<'_>) -> SqlError {
-        let holder = holder(&cx.catalog, self.relation, key.first());
+    fn error(&self, message: &str, conflicts_with: &str, keys: [&[Datum]; 2], cx: &ExecContext<'_>) -> SqlError {
+        let holder = holder(&cx.catalog, self.relation, keys[0].first());
+        let [first, second] = keys.map(|key| key_text(holder.id, self.table, self.index, key));
         let name = index_name(holder, self.index);
         SqlError::new(SqlState::EXCLUSION_VIOLATION, format!("{message} \"{name}\""))
-            .detail(detail)
+            .detail(format!("Key conflicts with {conflicts_with}."))
+            .row_detail(first.join(second, |first, second| format!("Key {first} conflicts with {conflicts_with} {second}.")))
             .of_relation(&cx.catalog, holder)
             .constraint(name)
     }
@@ -292,10 +294,7 @@ async fn present(keys: &[Key], written: bool, cx: &mut ExecContext<'_>) -> Resul
 pub(super) async fn check(excluding: &Excluding, rows: &[Vec<Datum>], cx: &mut ExecContext<'_>) -> Result<()> {
     let rule = Rule::new(excluding)?;
     let Some(met) = rule.met(rows, true, cx).await? else { return Ok(()) };
-    let text = |key: &[Datum]| key_text(rule.table, rule.index, key);
-    let message = "conflicting key value violates exclusion constraint";
-    let detail = format!("Key {} conflicts with existing key {}.", text(&met.new), text(&met.there));
-    Err(rule.error(message, detail, &met.new, cx))
+    Err(rule.error("conflicting key value violates exclusion constraint", "existing key", [&met.new, &met.there], cx))
 }
 
 /// Whether a row that is not written yet would exclude another, by one of the constraints of these indexes, or of any: `ON CONFLICT DO NOTHING`.
@@ -357,9 +356,7 @@ pub async fn validate(relation: &Arc<RelationDescriptor>, index: u32, cx: &mut E
             }
             for other in &members {
                 if rule.excludes(other, &own, cx)? {
-                    let text = |key: &[Datum]| key_text(rule.table, rule.index, key);
-                    let message = "could not create exclusion constraint";
-                    return Err(rule.error(message, format!("Key {} conflicts with key {}.", text(other), text(&own)), &own, cx));
+                    return Err(rule.error("could not create exclusion constraint", "key", [other, &own], cx));
                 }
             }
             if rule.neighbours {

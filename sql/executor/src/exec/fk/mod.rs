@@ -718,10 +718,10 @@ async fn number_of_child(key: &ForeignKey, values: &[Datum], cx: &mut ExecContex
 pub fn not_present(key: &ForeignKey, values: &[Datum], number: Option<&Datum>, cx: &ExecContext<'_>) -> Result<SqlError> {
     let descriptor = key.descriptor()?;
     let parent = cx.relation(key.child.referenced_by_key(descriptor))?;
-    let text = columns_text(table_of(&key.child)?, &descriptor.columns, values);
-    let detail = format!("Key {text} is not present in table \"{}\".", parent.name);
     let child = holder(&cx.catalog, &key.child, number);
-    Ok(violates(child, descriptor).detail(detail).of_relation(&cx.catalog, child))
+    let text = columns_text(child.id, table_of(&key.child)?, &descriptor.columns, values).also_of(parent.id);
+    let absent = format!("is not present in table \"{}\".", parent.name);
+    Ok(violates(child, descriptor).row_detail(text.map(|key| format!("Key {key} {absent}"))).of_relation(&cx.catalog, child))
 }
 
 /// `23503` of the parent's side. `values`: what a child refers to. It is told as the child has it.
@@ -730,7 +730,7 @@ async fn still_referenced(key: &ForeignKey, values: &[Datum], cx: &mut ExecConte
     let child = children::rows(key, &[values.to_vec()], None, cx).await?.into_iter().next();
     let values = child.map_or(Ok(values.to_vec()), |row| Ok::<_, SqlError>(values_of(table_of(&key.child)?, &descriptor.columns, &row)))?;
     let parent = cx.relation(descriptor.referenced_table)?;
-    let text = columns_text(table_of(&parent)?, &descriptor.referenced_columns, &values);
+    let text = columns_text(parent.id, table_of(&parent)?, &descriptor.referenced_columns, &values);
     let number = number_of_parent(key, &parent, &values, cx)?;
     let mut holder = holder(&cx.catalog, &parent, number.as_ref());
     let partition = key.referenced_partition().and_then(|id| as_table(cx.catalog.relations.get(&id)?, &parent));
@@ -749,7 +749,7 @@ async fn still_referenced(key: &ForeignKey, values: &[Datum], cx: &mut ExecConte
         SqlState::FOREIGN_KEY_VIOLATION,
         format!("update or delete on table \"{}\" violates foreign key constraint \"{name}\" on table \"{}\"", holder.name, child.name),
     )
-    .detail(format!("Key {text} is still referenced from table \"{}\".", child.name))
+    .row_detail(text.also_of(child.id).map(|key| format!("Key {key} is still referenced from table \"{}\".", child.name)))
     .of_relation(&cx.catalog, child)
     .constraint(name))
 }

@@ -96,16 +96,20 @@ async fn move_children(key: &ForeignKey, keys: &[Vec<Datum>], sources: &[i32], t
 async fn move_rows(key: &ForeignKey, writer: &TableWriter, rows: Vec<Vec<Datum>>, to: i32, cx: &mut ExecContext<'_>) -> Result<()> {
     let (child, checks, (at, names)) = (&key.child, cx.expressions.row_checks(&key.child)?, region_column(&key.child)?);
     let region = names.get(&to).ok_or_else(|| SqlError::internal("a parent in a region that its child does not have"))?;
-    let (mut changes, mut new_keys) = (Vec::with_capacity(rows.len()), Vec::new());
+    let mut changes = Vec::with_capacity(rows.len());
     writer.prepare(cx).await?;
     for old in &rows {
         let mut new = old.clone();
         new[at] = region.clone();
         check_with_calls(child, &checks, &mut new, cx).await?;
         let (before, after) = (writer.entries_with_calls(old, &checks, cx).await?, writer.entries_with_calls(&new, &checks, cx).await?);
-        new_keys.extend(writer.keys_to_learn(&before, &after));
         changes.push((before, new, after));
     }
+    if writer.has_companions() {
+        let old = changes.iter_mut().map(|(before, ..)| before).collect();
+        Box::pin(writer.use_stored_entries(old, &UniqueKeys::default(), cx)).await?;
+    }
+    let new_keys = changes.iter().flat_map(|(before, _, after)| writer.keys_to_learn(before, after)).collect();
     let (mut known, table, columns) = (UniqueKeys::default(), table_of(child)?, &key.descriptor()?.columns);
     writer.learn(new_keys, &mut known, cx).await?;
     remember(child, rows.iter().map(|row| (values_of(table, columns, row), to)).collect(), cx);

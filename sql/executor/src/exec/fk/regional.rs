@@ -19,7 +19,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use meridian_clock::controls::Mechanism;
 use meridian_clock::thresholds::REGIONAL_KEY_BATCH;
-use meridian_txn::api::{Columns, Expect, Get, Got, LockStrength, LockWait, Locking};
+use meridian_txn::api::{ChangedSince, Columns, Expect, Get, Got, LockStrength, LockWait, Locking};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{Check, StatementChecks, UniqueKey, region_key, values_of};
@@ -29,6 +29,7 @@ use crate::catalog::locality::regional_sequence::KeyOwners;
 use crate::error::Result;
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::dml::describe::unique_violation;
+use crate::exec::dml::{TableWriter, key_owners};
 use crate::exec::eval::eval_bool;
 use crate::exec::scan::layout::IndexLayout;
 use crate::exec::scan::other_regions::Lookup;
@@ -290,7 +291,13 @@ pub(super) async fn check(checks: &[(UniqueKey, Vec<Datum>)], cx: &mut ExecConte
         }
         // These keys were absent before the statement wrote. Another row of the statement may have them now.
         probes.retain(|Probe { entry, .. }| !known.contains(entry) || cx.txn.own_write(entry).is_some() || cx.txn.may_have_spilled(entry));
-        let there = taken(&probes, checks.len(), proof(probes.len(), cx), cx).await?;
+        let mut lock = proof(probes.len(), cx);
+        let mut there = taken(&probes, checks.len(), lock, cx).await?;
+        let mut awaited = FxHashSet::default();
+        while !there.is_empty() && Box::pin(wait_for_owners(checks, &probes, &there, lock, &mut awaited, cx)).await? {
+            lock = Some(key_lock(cx));
+            there = taken(&probes, checks.len(), lock, cx).await?;
+        }
         for (key, values) in probes.iter().filter(|probe| there.contains(&probe.entry)).map(|probe| &checks[probe.of]).collect::<Vec<_>>() {
             // The statement may have moved the row itself there since it wrote the key.
             let spread = Spread::new(&key.relation, key.index()?.1)?;
@@ -302,6 +309,39 @@ pub(super) async fn check(checks: &[(UniqueKey, Vec<Datum>)], cx: &mut ExecConte
         }
     }
     Ok(())
+}
+
+/// Waits for the open writers of the rows that have the entries `there`, which were read with `lock`. Returns whether there were any.
+async fn wait_for_owners(
+    checks: &[(UniqueKey, Vec<Datum>)],
+    probes: &[Probe],
+    there: &FxHashSet<Bytes>,
+    lock: Option<Locking>,
+    awaited: &mut FxHashSet<Bytes>,
+    cx: &mut ExecContext<'_>,
+) -> Result<bool> {
+    let found: Vec<&Probe> =
+        probes.iter().filter(|probe| there.contains(&probe.entry) && cx.txn.own_write(&probe.entry).is_none()).collect();
+    if cx.txn.is_strict() {
+        return Ok(false);
+    }
+    let got = cx.get(found.iter().map(|probe| Get { key: probe.entry.clone(), columns: Columns::Existence, lock }).collect()).await?;
+    let mut rows = Vec::with_capacity(found.len());
+    for (probe, got) in found.iter().zip(got) {
+        if let Got::Value(Some(value)) = got {
+            rows.push(key_owners::owner_of(&TableWriter::new(&checks[probe.of].0.relation)?, &probe.entry, &value)?);
+        }
+    }
+    rows.retain(|row| !awaited.contains(row));
+    let changing = key_owners::changing(rows, ChangedSince::Now, cx).await?;
+    if changing.is_empty() {
+        return Ok(false);
+    }
+    // The writers need these entries to commit.
+    let locked: Vec<Bytes> = found.iter().map(|probe| probe.entry.clone()).filter(|entry| cx.txn.lock_strength(entry).is_some()).collect();
+    cx.txn.unlock(&locked).await;
+    awaited.extend(changing.iter().cloned());
+    key_owners::wait_for_writers(changing, cx).await.map(|()| true)
 }
 
 /// Whether the statement has noted at least so many checks, and the last one is of a key in other regions.

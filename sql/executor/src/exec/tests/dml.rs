@@ -63,7 +63,7 @@ async fn unique_violations_name_constraint_and_key_blind_and_checked() {
             };
             assert_eq!(error.code, SqlState::UNIQUE_VIOLATION, "{error}");
             assert_eq!(error.message, format!("duplicate key value violates unique constraint \"{constraint}\""));
-            assert_eq!(error.more.expect("fields").detail.as_deref(), Some(detail));
+            assert_eq!(error.more.expect("fields").row_detail.expect("values").values.reveal(|_| true), Some(detail));
         }
     }
     assert_eq!(all(&f).await.len(), 5);
@@ -75,7 +75,10 @@ async fn not_null_says_which_row() {
     let bad = vec![int(7), null(), Expr::Const { value: Datum::Null, ty: TEXT }];
     let error = f.run(plan(Node::Insert(Box::new(insert(&f.table("t"), values(vec![bad], &T)))), &[])).await.expect_err("NULL");
     assert_eq!(error.message, "null value in column \"c\" of relation \"t\" violates not-null constraint");
-    assert_eq!(error.more.expect("fields").detail.as_deref(), Some("Failing row contains (7, null, null)."));
+    assert_eq!(
+        error.more.expect("fields").row_detail.expect("values").values.reveal(|_| true),
+        Some("Failing row contains (7, null, null).")
+    );
 }
 
 #[tokio::test]
@@ -108,7 +111,7 @@ async fn update_meets_keys_row_by_row_as_postgres_does() {
         derived: Default::default(),
     };
     let error = f.run(plan(Node::Update(Box::new(update)), &[])).await.expect_err("1 becomes 2, which is there");
-    assert_eq!(error.more.expect("fields").detail.as_deref(), Some("Key (a)=(2) already exists."));
+    assert_eq!(error.more.expect("fields").row_detail.expect("values").values.reveal(|_| true), Some("Key (a)=(2) already exists."));
 }
 
 #[tokio::test]
@@ -120,7 +123,10 @@ async fn delete_removes_entries_and_cascades() {
     let error = f.run(plan(Node::Insert(Box::new(orphan)), &[])).await.expect_err("no parent");
     assert_eq!(error.code, SqlState::FOREIGN_KEY_VIOLATION);
     assert_eq!(error.message, "insert or update on table \"child\" violates foreign key constraint \"child_a_fkey\"");
-    assert_eq!(error.more.expect("fields").detail.as_deref(), Some("Key (a)=(77) is not present in table \"t\"."));
+    assert_eq!(
+        error.more.expect("fields").row_detail.expect("values").values.reveal(|_| true),
+        Some("Key (a)=(77) is not present in table \"t\".")
+    );
 
     let delete = Delete {
         table: f.table("t"),
@@ -141,7 +147,10 @@ async fn delete_removes_entries_and_cascades() {
     };
     let error = f.run(plan(Node::Update(Box::new(update)), &[])).await.expect_err("still referenced");
     assert_eq!(error.message, "update or delete on table \"t\" violates foreign key constraint \"child_a_fkey\" on table \"child\"");
-    assert_eq!(error.more.expect("fields").detail.as_deref(), Some("Key (a)=(2) is still referenced from table \"child\"."));
+    assert_eq!(
+        error.more.expect("fields").row_detail.expect("values").values.reveal(|_| true),
+        Some("Key (a)=(2) is still referenced from table \"child\".")
+    );
 }
 
 #[tokio::test]

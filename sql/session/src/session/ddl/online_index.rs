@@ -165,6 +165,6 @@ impl Session {
                 rest = self.in_own_transaction(&Step::Chunk { table, index, chunk }).await?;
             }
         }
-        Ok(())
+        self.build_companion_online(table, index).boxed().await
     }
 }

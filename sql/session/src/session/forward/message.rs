@@ -140,7 +140,7 @@ impl Report {
 
 impl From<SqlError> for Report {
     fn from(SqlError { code, message, more }: SqlError) -> Report {
-        let ErrorFields { detail, hint, position, inner, context, schema, table, column, datatype, constraint, kv } =
+        let ErrorFields { detail, hint, position, inner, context, schema, table, column, datatype, constraint, kv, row_detail: _ } =
             *more.unwrap_or_default();
         let texts = [detail, hint, context, schema, table, column, datatype, constraint];
         Report { code: code.as_str().to_owned(), message, texts, position, inner, kv }
@@ -150,7 +150,8 @@ impl From<SqlError> for Report {
 impl From<Report> for SqlError {
     fn from(Report { code, message, texts, position, inner, kv }: Report) -> SqlError {
         let [detail, hint, context, schema, table, column, datatype, constraint] = texts;
-        let more = ErrorFields { detail, hint, position, inner, context, schema, table, column, datatype, constraint, kv };
+        let more =
+            ErrorFields { detail, hint, position, inner, context, schema, table, column, datatype, constraint, kv, row_detail: None };
         SqlError { code: SqlState::parse(&code).unwrap_or(SqlState::INTERNAL_ERROR), message, more: Some(Box::new(more)) }
     }
 }

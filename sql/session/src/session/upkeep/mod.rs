@@ -3,6 +3,7 @@
 pub mod changes;
 mod dropped_data;
 mod handlers;
+mod index_companions;
 mod job_session;
 mod padded_attributes;
 pub(super) mod pin;

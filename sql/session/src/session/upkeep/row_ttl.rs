@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::text_rows::TextRows;
 use super::{present_catalog, storable_error, table_name};
-use crate::catalog::descriptor::{Oid, RelationDescriptor};
+use crate::catalog::descriptor::{Oid, ROWID_NAME, RelationDescriptor};
 use crate::catalog::pinned::user_objects::PINNED_BODY;
 use crate::catalog::row_ttl::{self, RowTtl};
 use crate::catalog::snapshot::CatalogSnapshot;
@@ -62,8 +62,7 @@ async fn expire_rows(database: &Arc<Database>, run: &Run) -> Result<()> {
     let Some(relation) = catalog.relations.get(&table).filter(|table| RowTtl::of(table).is_some_and(|ttl| !ttl.is_paused)) else {
         return Ok(());
     };
-    let without_key = || SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "no row expires while the table has no primary key");
-    let target = Target::of(&catalog, relation).ok_or_else(without_key)?;
+    let Some(target) = Target::of(&catalog, relation) else { return Ok(()) };
     let settings = [
         ("application_name", "row TTL"),
         ("default_transaction_isolation", "read committed"),
@@ -102,14 +101,19 @@ struct Target {
 impl Target {
     fn of(catalog: &CatalogSnapshot, relation: &RelationDescriptor) -> Option<Target> {
         let (table, mut ttl) = (relation.table()?, RowTtl::of(relation).filter(|ttl| !ttl.is_paused)?);
-        let key = table.primary_key()?.declared().iter().map(|key| table.column(key.column).map(|column| quote(&column.name)));
+        let key = match table.primary_key() {
+            Some(key) => {
+                key.declared().iter().map(|key| table.column(key.column).map(|column| quote(&column.name))).collect::<Option<_>>()?
+            }
+            None => vec![ROWID_NAME.to_owned()],
+        };
         let pinned = ttl_expression::pinned(relation);
         let is_unpinned = pinned.is_none() && row_ttl::parameter(relation, row_ttl::EXPRESSION).is_some();
         ttl.expiration = pinned.map_or(ttl.expiration, str::to_owned);
         let schema = quote(&catalog.schemas.get(&relation.schema)?.name);
         let name = format!("{schema}.{}", quote(&relation.name));
         let only = if relation.partitioned.is_some() { "" } else { "ONLY " };
-        Some(Target { id: relation.id, owner: relation.owner, schema, name, only, key: key.collect::<Option<_>>()?, ttl, is_unpinned })
+        Some(Target { id: relation.id, owner: relation.owner, schema, name, only, key, ttl, is_unpinned })
     }
 }
 

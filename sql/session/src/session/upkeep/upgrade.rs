@@ -10,7 +10,7 @@ use meridian_sql_jobs::{JobId, JobKind, JobSpec, Run, encode};
 use meridian_storage::Version;
 use rustc_hash::FxHasher;
 
-use super::{padded_attributes, pin, present_catalog, scheduled_sql, verify_indexes};
+use super::{index_companions, padded_attributes, pin, present_catalog, scheduled_sql, verify_indexes};
 use crate::catalog::descriptor::{Oid, ROOT_ROLE_OID};
 use crate::catalog::locality::TableLocality;
 use crate::catalog::snapshot::CatalogSnapshot;
@@ -29,8 +29,9 @@ pub(super) fn definitions(database: &Database, catalog: &CatalogSnapshot) -> Res
         (Version::LARGE_CLUSTERS, "spread GLOBAL tables over regions", global_tables.finish()),
         (
             Version::CRON_SETTINGS,
-            "restrict pg_cron's functions",
-            scheduled_sql::outdated_databases(catalog).into_iter().map(u64::from).sum(),
+            "restrict pg_cron's functions and update expression indexes",
+            scheduled_sql::outdated_databases(catalog).into_iter().map(u64::from).sum::<u64>()
+                + index_companions::outdated(catalog).iter().map(|(table, index)| u64::from(table.id) + u64::from(index.id)).sum::<u64>(),
         ),
     ];
     let spec = |(version, what, state): (Version, &str, u64)| {
@@ -46,7 +47,7 @@ pub(super) async fn run(database: &Arc<Database>, run: &Run) -> Result<()> {
         return migrate_to_8(database, run).await;
     }
     if is_for(Version::CRON_SETTINGS) {
-        return scheduled_sql::update_extension(database, run).await;
+        return migrate_to_11(database, run).await;
     }
     loop {
         run.cancel_token().check()?;
@@ -66,11 +67,20 @@ async fn migrate_to_8(database: &Arc<Database>, run: &Run) -> Result<()> {
     let catalog = present_catalog(database).await?;
     let unpinned = pin::pin_all(database, run, &catalog).await?;
     let unmarked = padded_attributes::migrate_all(database, run, &present_catalog(database).await?).await?;
-    let unverified = verify_indexes::verify_all(database, run, &*present_catalog(database).await?).await?;
+    let unverified = verify_indexes::verify_all(database, run, &*present_catalog(database).await?, &verify_indexes::OF_VERSION_7).await?;
     database.catalog.add_templates(&catalog).await?;
     let failures = unpinned + unmarked + unverified;
     run.set_progress("migrating the remaining objects", 0, failures as u64);
     let message = format!("{failures} objects could not be migrated; the log of node {} names them", database.kv.node().0);
+    if failures == 0 { Ok(()) } else { Err(SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message)) }
+}
+
+async fn migrate_to_11(database: &Arc<Database>, run: &Run) -> Result<()> {
+    scheduled_sql::update_extension(database, run).await?;
+    let catalog = present_catalog(database).await?;
+    let failures = verify_indexes::verify_all(database, run, &catalog, &verify_indexes::OF_REGULAR_EXPRESSIONS).await?;
+    index_companions::build_all(database, run).await?;
+    let message = format!("{failures} indexes could not be verified; the log of node {} names them", database.kv.node().0);
     if failures == 0 { Ok(()) } else { Err(SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message)) }
 }
 

@@ -20,7 +20,7 @@ use super::syntax::{self, Command, Options};
 use super::{change_log, recorded_tables};
 use crate::catalog::descriptor::RoleDescriptor;
 use crate::error::{Result, SqlError, SqlState};
-use crate::exec::snapshot;
+use crate::exec::{ExecutorFunctions, snapshot};
 use crate::rights::check::refused;
 use crate::session::Session;
 use crate::session::api::{Field, ResultSink, SessionStart, TransactionStatus};
@@ -110,6 +110,9 @@ impl Session {
     async fn run_command(&mut self, command: Command, sink: &mut dyn ResultSink) -> Result<Option<ChangeStream>> {
         present_catalog(&self.db).await?;
         slots::check_allowed(&self.db, self.env.role)?;
+        if self.txn.is_none() {
+            self.env.functions.exported.clear();
+        }
         let tag = match command {
             Command::IdentifySystem => {
                 let (id, position) =
@@ -133,7 +136,8 @@ impl Session {
                 let (at, position) = self.create_slot(&name, is_temporary, &options).await?;
                 // Every node can import the snapshot afterwards.
                 self.db.kv.wait_past(at).await;
-                let exported = if snapshot_action(&options)? == "export" { text(snapshot::name(at)) } else { Datum::Null };
+                let exported =
+                    if snapshot_action(&options)? == "export" { text(self.env.functions.export_snapshot(at)?) } else { Datum::Null };
                 let row = [text(name), text(Lsn(position).to_string()), exported, text(plugin)];
                 send_row(["slot_name", "consistent_point", "snapshot_name", "output_plugin"], row, sink).await?;
                 "CREATE_REPLICATION_SLOT"

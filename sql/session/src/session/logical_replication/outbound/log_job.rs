@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::super::{claim, reader};
 use super::positions::head;
+use super::retention::{self, Kept, Limits};
 use super::{change_log, recorded_tables, slots};
 use crate::catalog::descriptor::ROOT_ROLE_OID;
 use crate::catalog::replication::Definitions;
@@ -61,10 +62,19 @@ async fn maintain_forever(database: &Arc<Database>, pid: i32) -> Result<()> {
     loop {
         let log_head = head(&*database.kv, None).await?;
         let slots = state::slots(&mut *reader(&*database.kv, None)).await?;
-        let positions = slots.values().filter_map(|slot| Some(slot.confirmed.max(slot.start?.lsn)));
-        let needed = positions.filter(|position| *position >= log_head.trimmed.1).fold(log_head.lsn, u64::min);
-        change_log::trim(database, needed.min(std::mem::replace(&mut needed_before, needed))).await?;
-        let catalog = present_catalog(database).await?;
+        let (catalog, store) = (present_catalog(database).await?, change_log::store_of(database)?);
+        let limits = Limits {
+            slot_bytes_max: retention::slot_bytes_max(&catalog),
+            room: store.scarce_room(),
+            versions_from: database.kv.now().minus(store.retention()),
+        };
+        let Kept { position: needed, evicted } = retention::decide(slots.iter(), &log_head, limits);
+        let earlier = std::mem::replace(&mut needed_before, needed);
+        if !evicted.is_empty() {
+            let is_disk_nearly_full = limits.room.is_some();
+            tracing::warn!(slots = ?evicted, is_disk_nearly_full, "giving up replication slots that hold back too many changes");
+        }
+        change_log::trim(database, if evicted.is_empty() { needed.min(earlier) } else { needed }).await?;
         clean_up_slots(database, &catalog, &slots, pid).await?;
         match update_recording(database, &catalog, &slots, pid).await {
             Err(error) if error.code == SqlState::LOCK_NOT_AVAILABLE => tracing::debug!(%error, "the recorded tables change later"),

@@ -25,6 +25,7 @@ mod log_job;
 mod positions;
 mod recorded_tables;
 mod relation;
+mod retention;
 mod row_filter;
 mod slot_changes;
 mod slot_reader;

@@ -15,7 +15,7 @@ use crate::error::Result;
 use crate::session::Database;
 
 /// The timestamp from which a slot needs the versions of rows.
-fn needs_versions_from(slot: &Slot) -> Option<Timestamp> {
+pub(super) fn needs_versions_from(slot: &Slot) -> Option<Timestamp> {
     match slot.start {
         Some(start) if is_lsn(slot.confirmed) => (start.is_provisional && slot.confirmed == start.lsn).then_some(start.snapshot),
         _ => Some(consumed_at(slot.confirmed)),
@@ -74,5 +74,8 @@ pub(in crate::session::logical_replication) async fn protect_slots(database: &Da
     let reads: Vec<_> = slots.values().map(|slot| lag_of(kv, slot, (&log_head, read_at))).collect();
     let lags = try_join_all(reads).await?;
     *database.replication_gauges.slots.lock() = lags;
+    if let Some(store) = kv.change_store() {
+        store.note_oldest_position(log::oldest_position(&mut *reader(kv, Some(read_at))).await?);
+    }
     Ok(())
 }

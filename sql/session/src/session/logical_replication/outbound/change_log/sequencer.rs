@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use meridian_clock::Timestamp;
+use meridian_storage::Version;
 use meridian_txn::api::{ChangeStore, KvTxn, LockMode, LockWait, ObjectLock, Queueing, RecordedCommit, SessionId};
 
 use super::super::positions::{consumed_at, head, lsn_at, position_after, times_of};
@@ -27,7 +28,7 @@ const IDLE_WRITE_EVERY: Duration = Duration::from_secs(10);
 /// The pause after a round that has ended below an undecided transaction.
 const UNDECIDED_PAUSE: Duration = Duration::from_millis(10);
 
-pub(super) fn store_of(database: &Database) -> Result<&dyn ChangeStore> {
+pub(in super::super) fn store_of(database: &Database) -> Result<&dyn ChangeStore> {
     let unavailable = || meridian_txn::api::KvError::Unavailable("this node has not completed the cluster's upgrade".into()).into();
     database.kv.change_store().ok_or_else(unavailable)
 }
@@ -162,10 +163,11 @@ pub(in super::super) async fn start_at_snapshot(
     Ok(start)
 }
 
-/// Removes the pages up to the LSN `consumed`, and those beyond the retention, with their records.
+/// Removes the pages up to the LSN `consumed`, with their records. Below cluster version 11 also the old ones, whose pieces older nodes expire.
 pub(in super::super) async fn trim(database: &Database, consumed: u64) -> Result<()> {
     let (kv, store) = (&*database.kv, store_of(database)?);
-    let (expired, mut position) = (kv.now().minus(store.retention()), head(kv, None).await?.trimmed.1);
+    let expired = if kv.version().allows(Version::UNLIMITED_SLOT_AGE) { Timestamp::ZERO } else { kv.now().minus(store.retention()) };
+    let mut position = head(kv, None).await?.trimmed.1;
     loop {
         let mut pages = log::pages_after(&mut *reader(kv, None), position, 0).await?;
         pages.retain(|page| page.last().is_some_and(|last| last.end() <= consumed || last.recorded.position < expired));

@@ -1,0 +1,89 @@
+//! Who may read the past.
+//!
+//! A read in the past obeys the present privileges, but policies, views and functions are those of its time, and so are the rows that they consult.
+//! So it can give back access that was taken away. Naming a time is therefore a right of the database's owner and of `pg_read_history`.
+//!
+//! Other roles keep reads that are stale by a bounded time, and the snapshots that an open transaction has exported.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use meridian_clock::Timestamp;
+use parking_lot::Mutex;
+
+use super::Session;
+use crate::catalog::descriptor::Oid;
+use crate::catalog::snapshot::CatalogSnapshot;
+use crate::catalog::uses;
+use crate::error::{Result, SqlError, SqlState};
+use crate::rights::check::refused;
+use crate::rights::{Rights, predefined};
+
+/// The staleness that every role may ask for. `max_catalog_staleness` raises it.
+const STALENESS_MAX: Duration = Duration::from_secs(10);
+
+/// A snapshot that other sessions may import as long as this value exists.
+#[derive(Debug)]
+pub(super) struct ExportedSnapshot {
+    pub name: String,
+    pub at: Timestamp,
+    pub database: Oid,
+}
+
+/// The exported snapshots of a node.
+#[derive(Debug, Default)]
+pub(super) struct ExportedSnapshots(Mutex<Vec<Weak<ExportedSnapshot>>>);
+
+impl ExportedSnapshots {
+    pub fn add(&self, snapshot: &Arc<ExportedSnapshot>) {
+        let mut all = self.0.lock();
+        if all.len() == all.capacity() {
+            all.retain(|other| other.strong_count() > 0);
+        }
+        all.push(Arc::downgrade(snapshot));
+    }
+
+    pub fn contains(&self, name: &str, database: Oid) -> bool {
+        self.0.lock().iter().filter_map(Weak::upgrade).any(|snapshot| snapshot.name == name && snapshot.database == database)
+    }
+}
+
+/// Whether `role` may read `database` at any time. Superusers have the privileges of both roles.
+pub(super) fn may_read_history(catalog: &CatalogSnapshot, database: Oid, role: Oid) -> bool {
+    let rights = Rights::new(catalog, database, role);
+    uses::unnoted(|| rights.is_superuser() || rights.has(predefined::DATABASE_OWNER) || rights.has(predefined::READ_HISTORY))
+}
+
+impl Session {
+    fn may_read_history(&self) -> bool {
+        may_read_history(&self.db.catalog.latest(), self.env.connected, self.env.role)
+    }
+
+    /// `42501` unless the session's role may name a time.
+    pub(super) fn check_history_access(&self) -> Result<()> {
+        if self.may_read_history() {
+            return Ok(());
+        }
+        Err(refused("permission denied to read the database at a past time")
+            .detail("Only the database's owner and roles with privileges of pg_read_history may name a time.")
+            .hint("Every role may use follower_read_timestamp() and with_max_staleness()."))
+    }
+
+    /// The oldest snapshot that the role gets if it accepts any from `bound` on.
+    pub(super) fn allowed_bound(&self, bound: Timestamp) -> Timestamp {
+        let now = self.db.kv.now();
+        if bound >= now.minus(STALENESS_MAX) || self.may_read_history() {
+            return bound;
+        }
+        bound.max(now.minus(STALENESS_MAX.max(super::cut_off::allowed_age(&self.db.catalog.latest()))))
+    }
+
+    /// Fails unless the role may import the snapshot with this name.
+    pub(super) async fn check_snapshot_access(&mut self, name: &str) -> Result<()> {
+        if self.may_read_history() || self.cancel.run(self.db.roster.has_export(name, self.env.connected)).await? {
+            return Ok(());
+        }
+        Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, format!("invalid snapshot identifier: \"{name}\""))
+            .detail("No open transaction in this database has exported it."))
+    }
+}
