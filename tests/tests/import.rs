@@ -113,6 +113,25 @@ async fn files_become_tables() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_csv_of_copy_arrives_unchanged() -> Result<()> {
+    let scratch = Scratch::new("import-copy")?;
+    let server = Server::start_ready(ServerOptions::single(scratch.path(), port(542)))?;
+    let importer = Importer { url: server.url(), directory: scratch.path() };
+    let client = connect(&server.url()).await.map_err(anyhow::Error::msg)?;
+    client.batch_execute("CREATE TABLE note (n int, body text); CREATE TABLE keyed (n serial, body text)").await?;
+    let csv = "n,body\n1,  indented\n,\n2,code \n3,\"\"\n4, \n5,\n";
+    let (is_loaded, said) = importer.run("note.csv", csv, &[])?;
+    ensure!(!is_loaded && said.contains("line 3") && said.contains("--empty-rows keep"), "{said}");
+    let (is_loaded, said) = importer.run("note.csv", csv, &["--empty-rows", "keep"])?;
+    ensure!(is_loaded, "{said}");
+    let rows: String = client.query_one("SELECT string_agg(quote_nullable(body), ',' ORDER BY n) FROM note", &[]).await?.get(0);
+    assert_eq!(rows, "'  indented','code ','',' ',NULL,NULL");
+    let (is_loaded, said) = importer.run("keyed.csv", csv, &[])?;
+    ensure!(is_loaded && said.contains("5 rows loaded"), "a table that refuses NULL needs no answer: {said}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_a_url_commands_connect_where_the_variables_say() -> Result<()> {
     let scratch = Scratch::new("import-variables")?;
     let server = Server::start_ready(ServerOptions::single(scratch.path(), port(504)))?;

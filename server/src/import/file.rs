@@ -12,10 +12,9 @@ use super::json::{DuplicateKeys, Objects};
 use super::options::{Answer, Question, Reading};
 use super::row::Taker;
 use super::serial::Epoch;
-use super::table::Dialect;
+use super::table::{self, Dialect};
 use super::text::Decoded;
 use super::workbook::{Formulas, Merged, Sheet, Uncalculated, Workbook};
-use super::{encoding, table};
 
 /// The beginning of a text file, which tells its separator.
 const SAMPLE_BYTES: u64 = 256 << 10;
@@ -52,8 +51,6 @@ pub enum Form {
 pub struct Text {
     /// Which one.
     pub encoding: &'static Encoding,
-    /// Bytes of the byte-order mark.
-    pub mark: u64,
 }
 
 /// A file that can be read.
@@ -107,30 +104,17 @@ impl Input {
 
 impl Text {
     fn open(self, path: &Path) -> Result<impl Read> {
-        let mut file = unpacked(path)?;
-        std::io::copy(&mut file.by_ref().take(self.mark), &mut std::io::sink())?;
-        Ok(Decoded::new(file, self.encoding))
+        Ok(Decoded::new(unpacked(path)?, self.encoding))
     }
 
-    fn find(path: &Path, named: Option<&str>) -> Result<Self> {
-        let marked = encoding::marked(&head(unpacked(path)?, 4)?)?;
-        if let Some(name) = named {
-            let encoding = Encoding::for_label(label(name).as_bytes()).with_context(|| format!("there is no encoding \"{name}\""))?;
-            let mark = marked.filter(|(marked, _)| *marked == encoding).map_or(0, |(_, length)| length as u64);
-            return Ok(Text { encoding, mark });
-        }
-        if let Some((encoding, mark)) = marked {
-            return Ok(Text { encoding, mark: mark as u64 });
-        }
-        match encoding::detect(BufReader::new(unpacked(path)?))? {
-            encoding::Found::Known(encoding) => Ok(Text { encoding, mark: 0 }),
-            encoding::Found::Open(open) => {
-                let about = "The encoding of the text is not known: a word of it has several readings.";
-                let choice =
-                    |question: Question, (page, word): (&'static Encoding, String)| question.or(Answer::Encoding(page.name().into()), word);
-                Err(open.into_iter().fold(Question::new(about), choice).into())
-            }
-        }
+    /// The encoding of the byte-order mark in `head`, or else the named one, or else UTF-8.
+    fn new(head: &[u8], named: Option<&str>) -> Result<Self> {
+        let find = |name: &str| {
+            let unknown = || format!("--encoding {name} is not supported: convert the file to UTF-8, for example with iconv");
+            Encoding::for_label_no_replacement(label(name).as_bytes()).with_context(unknown)
+        };
+        let named = named.map(find).transpose()?;
+        Ok(Text { encoding: Encoding::for_bom(head).map(|(marked, _)| marked).or(named).unwrap_or(UTF_8) })
     }
 
     /// The beginning, and whether that is all.
@@ -183,14 +167,11 @@ fn form(path: &Path, reading: &Reading) -> Result<Form> {
     if [&b"\x1f\x8b"[..], b"PK\x03\x04", b"\x28\xb5\x2f\xfd", b"\xfd7zXZ", b"%PDF", b"PAR1"].iter().any(|magic| head.starts_with(magic)) {
         bail!("this is neither a table nor JSON nor a workbook (of compressed files, only text in gzip is read)");
     }
-    let text = Text::find(path, reading.encoding.as_deref())?;
+    let text = Text::new(&head, reading.encoding.as_deref())?;
     let (sample, whole) = text.sample(path)?;
     let extension = unpacked_name(path).extension().map(|extension| extension.to_string_lossy().to_ascii_lowercase()).unwrap_or_default();
     let first = sample.trim_start().chars().next();
     if matches!(extension.as_str(), "json" | "jsonl" | "ndjson") || (first == Some('{') && reading.separator.is_none()) {
-        if text.encoding != UTF_8 && reading.encoding.is_none() && text.mark == 0 && !text.encoding.name().starts_with("UTF") {
-            bail!("JSON is in UTF-8, and this is not: say which encoding it is with --encoding");
-        }
         return Ok(Form::Json(text, reading.duplicate_keys, reading.unwrap.clone()));
     }
     if reading.unwrap.is_some() {

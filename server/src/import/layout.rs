@@ -1,5 +1,6 @@
 //! Where the table begins: its header, and what stands above it.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
@@ -29,6 +30,10 @@ pub struct Layout {
     pub above: Vec<u64>,
     /// The table stands in a Markdown code block.
     pub fenced: bool,
+    /// The header has a space after each separator, so spaces around unquoted fields are padding.
+    pub is_padded: bool,
+    /// The file's writer quotes only some fields, so `""` is an empty string and not NULL.
+    pub has_empty_strings: bool,
 }
 
 impl Layout {
@@ -72,14 +77,37 @@ impl Layout {
             },
             None => Some(find_header(&rows, input.unit())?),
         };
+        let is_text = matches!(input.form, Form::Table { .. });
         let Some(at) = at else {
+            let has_empty_strings = is_text && rows.iter().any(has_unquoted_value);
             let width = rows.iter().map(Row::width).max().unwrap_or(0);
-            return Ok(Layout { names: (1..=width).map(|n| format!("column {n}")).collect(), fenced, ..Layout::default() });
+            return Ok(Layout {
+                names: (1..=width).map(|n| format!("column {n}")).collect(),
+                fenced,
+                has_empty_strings,
+                ..Layout::default()
+            });
         };
         let data = &rows[at + 1..];
         let width = rows[at].width().max(common_width(data));
         let names = (0..width).map(|column| rows[at].text(column).to_owned()).collect();
-        Ok(Layout { header: rows[at].number, names, above: rows[..at].iter().map(|row| row.number).collect(), fenced })
+        Ok(Layout {
+            header: rows[at].number,
+            names,
+            above: rows[..at].iter().map(|row| row.number).collect(),
+            fenced,
+            is_padded: is_text && is_padded(&rows[at]),
+            has_empty_strings: is_text && has_unquoted_value(&rows[at]),
+        })
+    }
+
+    /// A cell without the padding and the empty quotes that this file puts on every field.
+    pub fn content<'c>(&self, cell: &'c Cell) -> Cow<'c, Cell> {
+        match cell.form {
+            CellForm::Written if self.is_padded => Cow::Owned(Cell { text: cell.text.trim().to_owned(), form: cell.form }),
+            CellForm::Verbatim if cell.text.is_empty() && !self.has_empty_strings => Cow::Owned(Cell::default()),
+            _ => Cow::Borrowed(cell),
+        }
     }
 
     /// Whether a row has the header's names in another order.
@@ -95,6 +123,15 @@ impl Layout {
             |(at, name): (usize, &String)| row.text(at).trim_start_matches('\u{feff}').trim_matches('"').eq_ignore_ascii_case(name);
         self.header > 0 && self.names.iter().enumerate().all(is_same) && row.width() <= self.names.len()
     }
+}
+
+fn is_padded(header: &Row) -> bool {
+    let mut unquoted = header.cells.iter().skip(1).filter(|cell| cell.form == CellForm::Written && !cell.text.is_empty()).peekable();
+    unquoted.peek().is_some() && unquoted.all(|cell| cell.text.starts_with(' '))
+}
+
+fn has_unquoted_value(row: &Row) -> bool {
+    row.cells.iter().any(|cell| cell.form == CellForm::Written && !cell.text.is_empty())
 }
 
 /// Whether a row begins or ends a Markdown code block.

@@ -36,18 +36,25 @@ pub async fn columns(client: &Client, table: &str) -> Result<Option<Vec<TableCol
     let sql = format!(
         "WITH RECURSIVE typed AS ( \
            SELECT attnum, attname, atttypid AS id, atttypmod AS modifier, '' AS brackets, 0 AS depth, \
-                  attnotnull AND NOT atthasdef AND attidentity = '' AS required \
+                  attnotnull AND NOT atthasdef AND attidentity = '' AS required, attnotnull \
            FROM pg_attribute WHERE attrelid = to_regclass('{literal}') AND attnum > 0 AND NOT attisdropped AND attgenerated = '' \
            UNION ALL \
-           SELECT attnum, attname, d.typbasetype, d.typtypmod, brackets || CASE WHEN d.oid = id THEN '' ELSE '[]' END, depth + 1, required \
+           SELECT attnum, attname, d.typbasetype, d.typtypmod, brackets || CASE WHEN d.oid = id THEN '' ELSE '[]' END, depth + 1, \
+                  required, attnotnull OR d.oid = id AND d.typnotnull \
            FROM typed JOIN pg_type d ON id IN (d.oid, d.typarray) WHERE d.typtype = 'd') \
-         SELECT DISTINCT ON (attnum) attname, format_type(id, modifier) || brackets, required FROM typed ORDER BY attnum, depth DESC"
+         SELECT DISTINCT ON (attnum) attname, format_type(id, modifier) || brackets, required, attnotnull FROM typed ORDER BY attnum, depth DESC"
     );
     let mut columns = vec![];
     for message in client.simple_query(&sql).await.with_context(|| format!("looking for table {table}"))? {
         if let SimpleQueryMessage::Row(row) = message {
             let text = |at| row.get(at).unwrap_or_default().to_owned();
-            columns.push(TableColumn { name: text(0), sql: text(1), required: text(2) == "t", planned: false });
+            columns.push(TableColumn {
+                name: text(0),
+                sql: text(1),
+                required: text(2) == "t",
+                is_not_null: text(3) == "t",
+                planned: false,
+            });
         }
     }
     Ok(if columns.is_empty() { None } else { Some(columns) })

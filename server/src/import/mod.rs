@@ -1,12 +1,11 @@
 //! `meridian import`: files as people have them, into tables.
 //!
-//! COPY takes what is in PostgreSQL's formats and refuses the rest, rightly. This command reads what spreadsheets, scripts and people make: any encoding, separator,
+//! COPY takes what is in PostgreSQL's formats and refuses the rest, rightly. This command reads what spreadsheets, scripts and people make: any separator,
 //! line end, spelling of numbers and dates, titles above the table and totals below it, workbooks and JSON. It says what it understood, and where a file can be read in two ways it
 //! asks, or stops with the flags that settle it. Nothing is changed that it does not tell of.
 //!
 //! ```text
 //!   file        what the file is: a table, JSON, a workbook
-//!     encoding    which encoding a text is in
 //!     text        bytes → UTF-8, one kind of line end
 //!     table json workbook   → rows (row)
 //!     number_format serial  a workbook's numbers and dates
@@ -27,7 +26,6 @@ mod check;
 mod date;
 mod describe;
 mod elements;
-mod encoding;
 mod file;
 mod hstore;
 mod json;
@@ -56,7 +54,7 @@ use anyhow::{Context, Result, bail};
 use meridian_client::gateway::{Gateway, explain};
 use tokio_postgres::Client;
 
-use options::Reading;
+use options::{Reading, Totals};
 use plan::{Plan, TableColumn};
 
 /// What to load, how, and where to.
@@ -103,6 +101,10 @@ pub async fn run(options: &ImportOptions) -> Result<bool> {
         println!("Destination: {}", gateway.in_database(&database));
     }
     let mut reading = options.reading.clone();
+    if !options.primary_key.is_empty() {
+        // A row with a primary key is never all NULL.
+        reading.empty_rows.get_or_insert(Totals::Skip);
+    }
     match &options.table {
         Some(table) => import(client.as_ref(), &options.files, table, options, &mut reading).await?,
         None => {
@@ -188,6 +190,7 @@ fn plan_all(files: &[PathBuf], table: Option<Vec<TableColumn>>, reading: &mut Re
                 name: column.name.clone(),
                 sql: column.typed.sql.clone(),
                 required: false,
+                is_not_null: false,
                 planned: true,
             };
             columns = Some(plan.columns.iter().map(column).collect());

@@ -32,7 +32,7 @@ fn separator(text: &str) -> Result<char, String> {
     }
 }
 
-/// What happens to a row that may be no data: totals, or a repeated header.
+/// What happens to a row that may be no data: totals, a repeated header, or an empty row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Totals {
     /// Skip the row.
@@ -44,7 +44,7 @@ pub enum Totals {
 /// How files are read.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct Reading {
-    /// Character encoding, such as windows-1252.
+    /// Character encoding of files without a byte-order mark, such as windows-1252. The default is UTF-8.
     #[arg(long, value_name = "NAME")]
     pub encoding: Option<String>,
     /// Field separator: one character, "tab", or "none" for a file with one column.
@@ -95,6 +95,9 @@ pub struct Reading {
     /// How to handle rows that repeat the header.
     #[arg(long, value_enum, value_name = "ACTION")]
     pub repeated_header: Option<Totals>,
+    /// How to handle rows whose fields are all empty. PostgreSQL writes a row of NULLs that way.
+    #[arg(long, value_enum, value_name = "ACTION")]
+    pub empty_rows: Option<Totals>,
     /// Which value to use if a JSON object or an hstore has a duplicate key.
     #[arg(long, value_enum, value_name = "WHICH")]
     pub duplicate_keys: Option<DuplicateKeys>,
@@ -121,7 +124,6 @@ pub struct Reading {
 /// An answer to a question: the flag that gives it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    Encoding(String),
     Separator(char),
     Header(u64),
     Skip(u64),
@@ -138,6 +140,7 @@ pub enum Answer {
     Merged(Merged),
     FirstYear(u32),
     RepeatedHeader(Totals),
+    EmptyRows(Totals),
     DuplicateKeys(DuplicateKeys),
     Formulas(Formulas),
     NoQuotes,
@@ -155,7 +158,6 @@ impl fmt::Display for Answer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let lower = |value: &dyn fmt::Debug| format!("{value:?}").to_lowercase();
         match self {
-            Answer::Encoding(name) => write!(f, "--encoding {name}"),
             Answer::Separator('\t') => f.write_str("--separator tab"),
             Answer::Separator(NO_SEPARATOR) => f.write_str("--separator none"),
             Answer::Separator(character) => write!(f, "--separator '{character}'"),
@@ -174,6 +176,7 @@ impl fmt::Display for Answer {
             Answer::Merged(merged) => write!(f, "--merged {}", lower(merged)),
             Answer::FirstYear(year) => write!(f, "--first-year {year}"),
             Answer::RepeatedHeader(action) => write!(f, "--repeated-header {}", lower(action)),
+            Answer::EmptyRows(action) => write!(f, "--empty-rows {}", lower(action)),
             Answer::DuplicateKeys(which) => write!(f, "--duplicate-keys {}", lower(which)),
             Answer::Formulas(formulas) => write!(f, "--formulas {}", lower(formulas)),
             Answer::NoQuotes => f.write_str("--no-quotes"),
@@ -197,7 +200,6 @@ impl Reading {
     /// Does as if the flag had been given.
     pub fn hear(&mut self, answer: Answer) {
         match answer {
-            Answer::Encoding(name) => self.encoding = Some(name),
             Answer::Separator(character) => self.separator = Some(character),
             Answer::Header(line) => self.header = Some(line),
             Answer::Skip(line) => self.skip.push(line),
@@ -214,6 +216,7 @@ impl Reading {
             Answer::Merged(merged) => self.merged = Some(merged),
             Answer::FirstYear(year) => self.first_year = Some(year),
             Answer::RepeatedHeader(action) => self.repeated_header = Some(action),
+            Answer::EmptyRows(action) => self.empty_rows = Some(action),
             Answer::DuplicateKeys(which) => self.duplicate_keys = Some(which),
             Answer::Formulas(formulas) => self.formulas = Some(formulas),
             Answer::NoQuotes => self.no_quotes = true,

@@ -29,6 +29,8 @@ pub struct TableColumn {
     pub sql: String,
     /// It must have a value, and has none of its own.
     pub required: bool,
+    /// `NOT NULL`, with or without a default.
+    pub is_not_null: bool,
     /// The table is not made yet: the column is planned for an earlier file.
     pub planned: bool,
 }
@@ -49,6 +51,10 @@ impl<'p> Placed<'p> {
             Some((sql, _)) if !self.is_parsed(types) => dates_in(self.column, types.base(sql), types),
             _ => self.is_parsed(types).then_some(self.column).into_iter().collect(),
         }
+    }
+
+    fn is_given_text(&self, types: &UserTypes) -> bool {
+        self.given.as_ref().is_some_and(|(sql, _)| matches!(Family::of(types.base(sql)), Family::Text(_)))
     }
 
     /// Whether its values may be read as numbers or dates, so that their spelling matters.
@@ -135,19 +141,22 @@ impl Plan {
         if let Some(row) = totals(&profile, unit, reading)? {
             left_out.push((row, "totals".to_owned()));
         }
-        if is_units(&profile) {
-            left_out.push((profile.first.number, "units".into()));
-        }
-        let rows: Vec<u64> = left_out.iter().map(|(row, _)| *row).collect();
         let mut notes: Vec<String> = reading.last_line.iter().map(|last| format!("everything below {unit} {last} is left out")).collect();
         notes.extend(wrapped_rows(&profile).filter(|_| matches!(input.form, Form::Json(_, _, None))));
         let placed = place_columns(&profile, table, reading, &mut notes)?;
+        check_empty_rows(&profile, &layout, &placed, table, reading)?;
+        // Words that go to text columns are values.
+        if is_units(&profile) && !placed.iter().all(|placed| placed.is_given_text(types) || profile.first.text(placed.source).is_empty()) {
+            left_out.push((profile.first.number, "units".into()));
+        }
+        let rows: Vec<u64> = left_out.iter().map(|(row, _)| *row).collect();
         let parsed: Vec<&Column> = placed.iter().filter(|placed| placed.is_parsed(types)).map(|placed| placed.column).collect();
         let epoch = if let Form::Workbook { epoch, .. } = input.form { epoch } else { Epoch::Year1900 };
         let (decimal, decimal_example) = decimal(&parsed, &rows, &input.form, unit, reading)?;
         let dates: Vec<&Column> = placed.iter().flat_map(|placed| placed.dates(types)).collect();
         let (order, order_example) = date_order(&dates, &rows, unit, reading)?;
         let is_comma_separated = matches!(&input.form, Form::Table { dialect, .. } if dialect.separator == ',');
+        let conventions = Conventions { decimal, order, epoch, is_comma_separated, is_padded: layout.is_padded };
         let mut plan = Plan {
             layout,
             columns: vec![],
@@ -160,7 +169,7 @@ impl Plan {
             reading: reading.clone(),
             input,
         };
-        plan.add_columns(placed, Conventions { decimal, order, epoch, is_comma_separated }, &rows)?;
+        plan.add_columns(placed, conventions, &rows)?;
         plan.note_missing(table)?;
         Ok(plan)
     }
@@ -216,7 +225,7 @@ impl Plan {
             for (value, column) in values.iter_mut().zip(&self.columns) {
                 *value = match row.cells.get(column.source) {
                     None => None,
-                    Some(cell) => match column.typed.value(cell, &self.reading.null) {
+                    Some(cell) => match column.typed.value(&self.layout.content(cell), &self.reading.null) {
                         Ok(value) => value,
                         Err(_) => bail!(
                             "{unit} {}: \"{}\" is no {}: the file has changed since it was read first",
@@ -336,6 +345,26 @@ fn check_repeated(profile: &Profile, unit: &str, reading: &Reading) -> Result<()
     let question = Question::new(format!("The name of the column is repeated in {unit} {row}"));
     let question = question.or(Answer::RepeatedHeader(Totals::Skip), "such rows are left out");
     Err(question.or(Answer::RepeatedHeader(Totals::Keep), "it is a value"))
+}
+
+/// Asks about a row of separators if it could be a row of NULLs. It cannot be one in a report, which has a title or totals, or for a table that
+/// refuses NULL in a loaded column.
+fn check_empty_rows(
+    profile: &Profile,
+    layout: &Layout,
+    placed: &[Placed<'_>],
+    table: Option<&[TableColumn]>,
+    reading: &Reading,
+) -> Result<(), Question> {
+    let Some(row) = profile.empty.filter(|_| reading.empty_rows.is_none()) else { return Ok(()) };
+    let is_report = !layout.above.is_empty() || (profile.totals.is_some() && reading.totals != Some(Totals::Keep));
+    let refuses_null = |column: &TableColumn| column.is_not_null && placed.iter().any(|placed| placed.name == column.name);
+    if is_report || table.unwrap_or_default().iter().any(refuses_null) {
+        return Ok(());
+    }
+    let question = Question::new(format!("All fields of line {row} are empty"));
+    let question = question.or(Answer::EmptyRows(Totals::Keep), "such rows are data, as in PostgreSQL's CSV");
+    Err(question.or(Answer::EmptyRows(Totals::Skip), "such rows are left out"))
 }
 
 fn check_widths(profile: &Profile, unit: &str, reading: &Reading) -> Result<()> {

@@ -261,6 +261,8 @@ pub struct Profile {
     pub rows: u64,
     /// Blank rows: how many, and the first of them.
     pub blank: (u64, Vec<u64>),
+    /// The first blank row of a text file that has a field for each column.
+    pub empty: Option<u64>,
     /// The first row of data.
     pub first: Row,
     /// A row that ends before the last column, and one that has more.
@@ -296,9 +298,10 @@ pub enum Role {
 pub fn role(row: &Row, layout: &Layout, reading: &Reading, is_json: bool) -> Role {
     // In a single column, `""` is how a missing value differs from a blank line.
     let is_quoted_null = layout.names.len() == 1 && matches!(&row.cells[..], [cell] if cell.form == Form::Verbatim);
+    let is_kept = reading.empty_rows == Some(options::Totals::Keep) && row.cells.len() >= layout.names.len();
     if row.number <= layout.header || reading.leaves_out(row.number) || (layout.fenced && is_fence(row)) {
         Role::Outside
-    } else if row.filled() == 0 && !is_json && !is_quoted_null {
+    } else if row.filled() == 0 && !is_json && !is_quoted_null && !is_kept {
         Role::Blank
     } else if layout.repeats_header(row) && reading.repeated_header != Some(options::Totals::Keep) {
         Role::Repeated
@@ -333,7 +336,10 @@ impl Profile {
                     profile.reordered = profile.reordered.or_else(|| layout.reorders_header(row).then_some(row.number));
                     profile.take(row, reading, is_text);
                 }
-                Role::Blank => count_row(&mut profile.blank, row),
+                Role::Blank => {
+                    count_row(&mut profile.blank, row);
+                    profile.empty = profile.empty.or((is_text && row.cells.len() >= layout.names.len()).then_some(row.number));
+                }
                 Role::Repeated => count_row(&mut profile.repeated, row),
                 Role::Outside => {}
             }

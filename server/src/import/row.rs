@@ -8,7 +8,7 @@ pub enum Form {
     /// Typed by somebody: what it is has to be found out.
     #[default]
     Written,
-    /// Like `Written`, but the spaces around it belong to it: a quoted field, or a string of a workbook.
+    /// Like `Written`, but its spaces are never padding: a quoted field, or a string of a workbook.
     Verbatim,
     /// A number of JSON, which has all its digits.
     Number,

@@ -101,7 +101,7 @@ fn what_can_be_read_in_two_ways_is_asked_and_the_answer_settles_it() {
         ("id,day\n1,24-01-31\n2,24-02-05\n", "--date-order ymd", "2024-01-31"),
         ("id,day\n1,24/01/31\n2,24/02/15\n", "--date-order ymd", "2024-02-15"),
         ("id;weight\n1;1,234\n2;2,500\n", "--decimal point", "1234"),
-        ("nom\ncr\u{e8}me\n", "--encoding windows-1252", "crème"),
+        ("id,name\n1,a\n,\n", "--empty-rows keep", "∅"),
         ("id,amount\n1,5\n2,6\n3,about 7\n", "--type amount=text", "about 7"),
         ("id,amount\n1,5\n2,6\n3,#DIV/0!\n", "--null '#DIV/0!'", "∅"),
         ("id,account\n1,1.23457E+12\n", "--type account=numeric", "1234570000000"),
@@ -110,8 +110,7 @@ fn what_can_be_read_in_two_ways_is_asked_and_the_answer_settles_it() {
         ("id,a,b\n1,2,3\n1,2\n", "--skip 3", "3"),
         ("id,amount\n1,5\n2,6\nTotal,12\n", "--totals skip", "6"),
     ] {
-        let bytes: Vec<u8> = text.chars().map(|c| u8::try_from(u32::from(c)).unwrap()).collect();
-        let path = scratch.write("file.csv", bytes);
+        let path = scratch.write("file.csv", text);
         let (mut reading, mut asked) = (Reading::default(), vec![]);
         let plan = loop {
             match plan(&path, &reading, None) {
@@ -133,7 +132,13 @@ fn what_can_be_read_in_two_ways_is_asked_and_the_answer_settles_it() {
 #[test]
 fn columns_find_their_places_in_a_table() {
     let scratch = Scratch::new("places");
-    let column = |name: &str, sql: &str, required| TableColumn { name: name.into(), sql: sql.into(), required, planned: false };
+    let column = |name: &str, sql: &str, required| TableColumn {
+        name: name.into(),
+        sql: sql.into(),
+        required,
+        is_not_null: required,
+        planned: false,
+    };
     let table = [
         column("id", "integer", true),
         column("first_name", "text", false),

@@ -36,16 +36,17 @@ pub struct Decoded<R> {
     ended: bool,
     finished: bool,
     line: u64,
+    after_return: bool,
     error: Option<io::Error>,
 }
 
 impl<R: Read> Decoded<R> {
-    /// `inner` stands behind the byte-order mark.
+    /// Skips a byte-order mark of `encoding`.
     pub fn new(inner: R, encoding: &'static Encoding) -> Self {
         Decoded {
             inner,
             encoding,
-            decoder: encoding.new_decoder_without_bom_handling(),
+            decoder: encoding.new_decoder_with_bom_removal(),
             input: vec![0; PIECE_BYTES],
             from: 0,
             to: 0,
@@ -55,6 +56,7 @@ impl<R: Read> Decoded<R> {
             ended: false,
             finished: false,
             line: 1,
+            after_return: false,
             error: None,
         }
     }
@@ -72,11 +74,17 @@ impl<R: Read> Decoded<R> {
         self.output.resize(PIECE_BYTES, 0);
         let input = &self.input[self.from..self.to];
         let (result, read, written) = self.decoder.decode_to_utf8_without_replacement(input, &mut self.output, self.ended);
-        self.output.truncate(written);
+        // SQL text cannot hold U+0000. UTF-16 without a byte-order mark is full of it, and may otherwise be valid UTF-8.
+        let zero = self.output[..written].iter().position(|byte| *byte == 0);
+        self.output.truncate(zero.unwrap_or(written));
         self.advance(read);
-        self.line += self.output.iter().filter(|byte| **byte == b'\n').count() as u64;
+        for byte in &self.output {
+            let is_after_return = std::mem::replace(&mut self.after_return, *byte == b'\r');
+            self.line += u64::from(*byte == b'\r' || (*byte == b'\n' && !is_after_return));
+        }
         match result {
             // What stands before it is given first.
+            _ if zero.is_some() => self.error = Some(self.invalid_bytes(&[0])),
             DecoderResult::Malformed(length, behind) => self.error = Some(self.refused(length.into(), behind.into())),
             DecoderResult::InputEmpty => self.finished = self.ended,
             DecoderResult::OutputFull => {}
@@ -95,9 +103,14 @@ impl<R: Read> Decoded<R> {
     /// The last `length` bytes before the last `behind` are no character.
     fn refused(&self, length: usize, behind: usize) -> io::Error {
         let end = self.recent.len().saturating_sub(behind);
-        let bytes: Vec<String> = self.recent[end.saturating_sub(length)..end].iter().map(|byte| format!("0x{byte:02X}")).collect();
+        self.invalid_bytes(&self.recent[end.saturating_sub(length)..end])
+    }
+
+    fn invalid_bytes(&self, bytes: &[u8]) -> io::Error {
+        let bytes = bytes.iter().map(|byte| format!("0x{byte:02X}")).collect::<Vec<_>>().join(" ");
         let (line, encoding) = (self.line, self.encoding.name());
-        invalid(format!("line {line}: {} is no character of {encoding} (--encoding names another one)", bytes.join(" ")))
+        let hint = "Name the file's encoding with --encoding, such as windows-1252, iso-8859-2 or utf-16le";
+        invalid(format!("line {line}: invalid byte sequence for {encoding}: {bytes}. {hint}"))
     }
 }
 
@@ -234,7 +247,6 @@ impl<R: Read> Tidied<R> {
     /// Takes a separator or a line end.
     fn end_field(&mut self, byte: u8) {
         self.flush_field();
-        self.spaces = 0;
         if byte == self.separator {
             (self.at, self.position.1) = (At::Field, self.position.1 + 1);
             self.output.push(byte);
@@ -249,9 +261,12 @@ impl<R: Read> Tidied<R> {
         self.output.push(b'\n');
     }
 
-    /// Writes the current field, if it began with a quote.
+    /// Writes the current field, if it began with a quote or has only spaces.
     fn flush_field(&mut self) {
-        if self.at == At::Quote {
+        if self.spaces > 0 {
+            self.output.extend(std::iter::repeat_n(b' ', std::mem::take(&mut self.spaces)));
+            self.at = At::Plain;
+        } else if self.at == At::Quote {
             self.output.extend_from_slice(self.field.trim_ascii_end());
             self.quoted.push_back(self.position);
         } else if self.at == At::Stray {
@@ -332,8 +347,10 @@ mod tests {
         assert_eq!(decoded("Zürich €\n".as_bytes(), "utf-8"), "Zürich €\n");
         assert_eq!(decoded(b"Z\xfcrich \x80", "windows-1252"), "Zürich €");
         assert_eq!(decoded(b"Z\0\xfc\0", "utf-16le"), "Zü");
-        assert!(decoded(b"a\nb\xfcc", "utf-8").contains("line 2: 0xFC is no character of UTF-8"));
-        assert!(decoded(b"Z\0\xfc", "utf-16le").contains("no character of UTF-16LE"));
+        assert!(decoded(b"a\nb\xfcc", "utf-8").contains("line 2: invalid byte sequence for UTF-8: 0xFC"));
+        assert!(decoded(b"a\rb\r\nc\0", "utf-8").contains("line 3: invalid byte sequence for UTF-8: 0x00"));
+        assert_eq!(decoded(b"\xef\xbb\xbfa", "utf-8"), "a");
+        assert!(decoded(b"Z\0\xfc", "utf-16le").contains("invalid byte sequence for UTF-16LE"));
     }
 
     #[test]
@@ -351,7 +368,8 @@ mod tests {
         };
         let same = |text: &str, tidied: &str| assert_eq!(tidy(text).as_deref(), Ok(tidied));
         same("a,b\r\nc,d\re,f\n", "a,b\nc,d\ne,f\n");
-        same("a\n\n  \r\n\rb", "a\n\"\"\n\"\"\n\"\"\nb");
+        same("a\n\n  \r\n\rb", "a\n\"\"\n  \n\"\"\nb");
+        same(" , a , ", " , a , ");
         same("a, \"b, \"\"c\"\" \r\n\",  d e\n", "a,\"b, \"\"c\"\" \r\n\",  d e\n");
         same("a b,\"x\" y\",c\"d\n", "a b,\"\"\"x\"\" y\"\"\",c\"d\n");
         same("\"a\" ,\"b\" \"c\"", "\"a\",\"\"\"b\"\" \"\"c\"\"\"");

@@ -116,12 +116,14 @@ impl Typed {
     /// If it cannot be read so.
     pub fn value(&self, cell: &Cell, null: &[String]) -> Result<Option<String>, Misfit> {
         let text = cell.text.trim();
-        let nothing = cell.form != Form::Text && (text.is_empty() || (self.gaps && is_gap(text)));
+        let is_verbatim = self.convert == Convert::Text && !self.gaps;
+        let is_empty = if is_verbatim { cell.text.is_empty() && cell.form != Form::Verbatim } else { text.is_empty() };
+        let nothing = cell.form != Form::Text && (is_empty || (self.gaps && is_gap(text)));
         if nothing || null.iter().any(|null| null == text) {
             return Ok(None);
         }
         let value = match &self.convert {
-            Convert::Text if !self.gaps && matches!(cell.form, Form::Text | Form::Verbatim) => Some(cell.text.clone()),
+            Convert::Text if is_verbatim => Some(cell.text.clone()),
             Convert::Text => Some(text.to_owned()),
             Convert::Number { decimal, unit, whole } => match Number::of_cell(cell, *decimal, unit) {
                 Some(number) => Some(if *whole { number.rounded() } else { number.plain }),
@@ -185,6 +187,8 @@ pub struct Conventions {
     pub epoch: Epoch,
     /// Commas separate the file's fields.
     pub is_comma_separated: bool,
+    /// Spaces around unquoted fields are dropped.
+    pub is_padded: bool,
 }
 
 /// A column that is given a type.
@@ -205,7 +209,7 @@ pub struct Subject<'c> {
 }
 
 impl Subject<'_> {
-    /// The type `sql`, with notes on the values that become NULL or lose spaces.
+    /// The type `sql`, with notes on the values that become NULL or have outer spaces.
     pub fn typed(&self, sql: &str, convert: Convert) -> Typed {
         let gaps = !matches!(Family::of(sql), Family::Text(_) | Family::Json | Family::Other) || matches!(sql, "boolean" | "uuid");
         // In an array only NULL is no value, and the server refuses other words.
@@ -215,8 +219,9 @@ impl Subject<'_> {
             false => format!("\"{word}\" is a text like others ({times} times; --null '{word}' makes it no value)"),
         });
         let mut notes: Vec<String> = notes.collect();
-        if !gaps && self.column.spaces > 0 {
-            notes.push(format!("without spaces around {} values", self.column.spaces));
+        if !gaps && convert == Convert::Text && self.column.spaces > 0 {
+            let how = if self.conventions.is_padded { "without" } else { "with the" };
+            notes.push(format!("{how} spaces around {} values", self.column.spaces));
         }
         Typed { sql: sql.into(), convert, gaps, notes }
     }

@@ -191,13 +191,13 @@ impl Sample {
         add("byte-order mark", [b"\xef\xbb\xbf", clean.as_bytes()].concat(), true);
         add("UTF-16 with a mark", [vec![0xff, 0xfe], wide(&clean, u16::to_le_bytes)].concat(), true);
         add("UTF-16, high byte first", [vec![0xfe, 0xff], wide(&clean, u16::to_be_bytes)].concat(), true);
-        add("UTF-16 without a mark", wide(&clean, u16::to_le_bytes), true);
+        add("UTF-16 without a mark", wide(&clean, u16::to_le_bytes), false);
         add(
             "Excel's Unicode text",
             [vec![0xff, 0xfe], wide(&self.text(Style { separator: '\t', end: "\r\n", ..PLAIN }), u16::to_le_bytes)].concat(),
             true,
         );
-        add("a Windows code page", western(&clean), true);
+        add("a Windows code page", western(&clean), false);
         add(
             "one letter of a code page",
             clean.replacen('ü', "\u{1}", 1).into_bytes().into_iter().map(|byte| if byte == 1 { 0xfc } else { byte }).collect(),
@@ -221,7 +221,7 @@ impl Sample {
         add("sep=;", [b"sep=;\r\n".to_vec(), styled(Style { separator: ';', ..PLAIN })].concat(), true);
         add("a separator at the end of lines", self.widened().text(PLAIN).into_bytes(), true);
         let empty = ",".repeat(self.header.len() - 1) + "\n";
-        add("lines of separators at the end", [&*clean, &empty, &empty].concat().into_bytes(), true);
+        add("lines of separators at the end", [&*clean, &empty, &empty].concat().into_bytes(), false);
         add("in a code fence", ["```csv\n", &clean, "```\n"].concat().into_bytes(), true);
         // Numbers.
         let numbers = |edit: &dyn Fn(&str) -> String, style| self.edited(&self.numbers, edit).text(style).into_bytes();

@@ -194,8 +194,45 @@ fn ordinary_files_load() {
             (",v\nx,a\ny,b\n", "", "text: a|b"),
             ("\"\",\"k\",\"v\"\n\"1\",\"a\",1e+05\n\"2\",NA,NA\n\"3\",\"c\",-Inf\n", "", "numeric: 100000|NULL|-Infinity"),
             ("\"k\",\"v\"\n\"1\",\"a\",5\n", "--ignore v", "text: a"),
-            ("v\n1.5\n\"\"\n\n2.5\n", "", "numeric: 1.5|NULL|2.5"),
+            ("v\n1.5\n\"\"\n\n2.5\n", "--empty-rows skip", "numeric: 1.5|NULL|2.5"),
             ("id,v\n", "", "text: "),
+        ],
+    );
+}
+
+#[test]
+fn the_encoding_is_never_guessed() {
+    let scratch = Scratch::new("encodings");
+    let read = |bytes: &[u8], flags: &str| outcome(&scratch, bytes, flags, None);
+    for bytes in [&b"id,v\n1,Jos\x82\n"[..], b"id,v\n1,\xa9imek\n", b"{\"v\":1}\n{\"v\":\"\xfc\"}"] {
+        let said = read(bytes, "");
+        assert!(said.contains("line 2: invalid byte sequence for UTF-8") && said.contains("--encoding"), "{said}");
+    }
+    assert_eq!(read(b"id,v\n1,\xa9imek\n", "--encoding LATIN2"), "text: Šimek");
+    assert_eq!(read("\u{feff}id,v\n1,Šimek\n".as_bytes(), "--encoding LATIN2"), "text: Šimek");
+    assert!(read(b"v\0\n\0a\0", "").contains("line 1: invalid byte sequence for UTF-8: 0x00"));
+    assert_eq!(read(b"v\0\n\0a\0", "--encoding utf-16le"), "text: a");
+}
+
+#[test]
+fn text_keeps_its_spaces_and_empty_rows_are_asked_about() {
+    let ask = "--empty-rows keep or --empty-rows skip";
+    assert_files(
+        "spaces",
+        &[
+            ("id,v\n1,  a\n2,b \n3, \n4,\"\"\n5,\n", "", "text:   a|b | ||NULL"),
+            ("id,v\n1, 5 \n2, \n3,\"\"\n", "", "bigint: 5|NULL|NULL"),
+            ("id, v\n1, a \n2, \n3, \" b\"\n", "", "text: a|NULL| b"),
+            ("\"id\",\"v\"\n\"1\",\"a\"\n\"2\",\"\"\n", "", "text: a|NULL"),
+            ("id,v\n1,a\n,\n", "", ask),
+            ("id,v\n1,a\n,\n\n", "--empty-rows keep", "text: a|NULL"),
+            ("id,v\n1,a\n,\n", "--empty-rows skip", "text: a"),
+            ("v\na\n\n \n", "", ask),
+            ("v\na\n\n \n", "--empty-rows keep", "text: a|NULL| "),
+            ("id,v\n1,a\n\n  \n", "", "text: a"),
+            ("id,v\n,abc\n1,5\n2,6\n", "--type v=text", "text: abc|5|6"),
+            ("Stock,\n,\nid,v\n1,5\n,\n2,6\n", "", "bigint: 5|6"),
+            ("k,v\na,5\nb,6\n,\nTotal,11\n", "", "bigint: 5|6"),
         ],
     );
 }
@@ -309,7 +346,8 @@ fn a_table_rounds_and_truncates_only_if_told_to() {
         ("boolean", "#SPILL!", "", "--null '#SPILL!' or --skip 2"),
     ];
     assert_outcomes(cases.map(|(sql, value, flags, expected)| {
-        let column = |name: &str, sql: &str| TableColumn { name: name.into(), sql: sql.into(), required: false, planned: false };
+        let column =
+            |name: &str, sql: &str| TableColumn { name: name.into(), sql: sql.into(), required: false, is_not_null: false, planned: false };
         let table = [column("id", "integer"), column("v", sql)];
         (format!("{value} as {sql}"), outcome(&scratch, format!("id,v\n1,{value}\n").as_bytes(), flags, Some(&table)), expected)
     }));
