@@ -7,15 +7,15 @@ mod position;
 
 use std::time::Duration;
 
-use anyhow::{Result, anyhow, ensure};
+use anyhow::{Result, anyhow, bail, ensure};
 use futures::FutureExt;
 use meridian_client::gateway::Gateway;
 use meridian_sql::catalog::replication::log::is_lsn;
 use meridian_sql::ddl::quote;
 use meridian_sql::error::{SqlError, SqlState};
 use meridian_sql::functions::quote_literal;
-use meridian_sql::session::logical_replication::Publisher;
 use meridian_sql::session::logical_replication::pgoutput::{Frame, Lsn, Message};
+use meridian_sql::session::logical_replication::{Publisher, TextRow};
 
 use self::client::ReplicationClient;
 use self::json::Formatter;
@@ -30,6 +30,14 @@ const FEEDBACK_EVERY: Duration = Duration::from_secs(5);
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 const RECONNECT_AFTER: Duration = Duration::from_secs(1);
 const SETTINGS: &str = "SET DateStyle = ISO; SET IntervalStyle = iso_8601; SET TimeZone = UTC; SET extra_float_digits = 1";
+
+/// For each relation: whether it is partitioned, whether it is a partition, why it is no table of a user, and why it has unlogged rows.
+const NAMED_RELATIONS: &str = "SELECT relkind = 'p', relispartition, \
+    CASE WHEN relkind NOT IN ('r', 'p') THEN 'it is not a table' WHEN relpersistence = 't' THEN 'it is temporary' \
+        WHEN nspname IN ('pg_catalog', 'information_schema') THEN 'it is a system table' END, \
+    (SELECT min(l.oid::regclass::text) || ' is unlogged' FROM pg_class l WHERE l.relkind = 'r' AND l.relpersistence = 'u' \
+        AND (l.oid = c.oid OR l.oid IN (SELECT relid FROM pg_partition_tree(c.oid)))) \
+    FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relkind NOT IN ('i', 'I', 'c')";
 
 /// Flags of `meridian changes`.
 #[derive(Debug, clap::Args)]
@@ -210,21 +218,32 @@ async fn check_publications(client: &mut ReplicationClient, names: &[String]) ->
     Ok(())
 }
 
-/// Refuses a table under whose name no change would ever come. Returns whether one of them is partitioned.
+/// Why the rows of [`NAMED_RELATIONS`] for one name cannot be streamed. A view or a system table does not matter beside a table of its name.
+fn obstacle(relations: &[TextRow]) -> Option<&str> {
+    let column = |at: usize| relations.iter().map(move |row| row.get(at).and_then(|value| value.as_deref()));
+    column(3).flatten().next().or_else(|| column(2).flatten().next().filter(|_| !relations.iter().any(is_table)))
+}
+
+fn is_table(relation: &TextRow) -> bool {
+    matches!(relation.get(2), Some(None))
+}
+
+/// Refuses a table whose changes would not all come under its name. Returns whether one of them is partitioned.
 /// A table that `slot` records may have been dropped, and its last changes still come.
 async fn check_tables(client: &mut ReplicationClient, tables: &[String], publications: &[String], slot: Option<&str>) -> Result<bool> {
     let (mut partitioned, mut partition) = (None, None);
     for table in tables {
         let is_named = |schema: &str, name: &str| format!("{} IN ({name}::text, {schema} || '.' || {name})", quote_literal(table));
-        let relations = "pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relkind IN ('r', 'p')";
-        let found =
-            client.query(&format!("SELECT relkind = 'p', relispartition FROM {relations} AND {}", is_named("nspname", "relname"))).await?;
-        if let Some(slot) = slot.filter(|_| found.is_empty())
+        let found = client.query(&format!("{NAMED_RELATIONS} AND {}", is_named("nspname", "relname"))).await?;
+        if let Some(slot) = slot.filter(|_| found.iter().all(|row| !is_table(row)))
             && client.query(&format!("IS_RECORDED {} {}", quote(slot), quote(table))).await?.concat() == [Some("true".to_owned())]
         {
             continue;
         }
         ensure!(!found.is_empty(), "table \"{table}\" does not exist");
+        if let Some(obstacle) = obstacle(&found) {
+            bail!("--table {table}: {obstacle}, so its changes are not streamed");
+        }
         let any = |column: usize| found.iter().any(|row| row.get(column).is_some_and(|value| value.as_deref() == Some("t")));
         (partitioned, partition) = (partitioned.or(any(0).then_some(table)), partition.or(any(1).then_some(table)));
         if !publications.is_empty() {

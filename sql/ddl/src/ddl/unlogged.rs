@@ -3,7 +3,7 @@
 
 use super::DdlRun;
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
-use crate::catalog::replication::Definitions;
+use crate::catalog::replication::{Definitions, recording};
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::release::Release;
 
@@ -16,12 +16,25 @@ pub(super) fn refuse_unlogged_partitioned(relation: &RelationDescriptor) -> Resu
 }
 
 impl DdlRun<'_> {
+    /// What streams the changes of a table by name: a publication, or the slot of `meridian changes --table`.
+    fn consumer_of(&self, relation: &RelationDescriptor) -> Result<Option<String>> {
+        let catalog = self.catalog();
+        let definitions = Definitions::in_database(catalog, relation.database)?;
+        if definitions.publications.iter().any(|publication| publication.tables.contains_key(&relation.id)) {
+            return Ok(Some("a publication".to_owned()));
+        }
+        let lineage: Vec<&RelationDescriptor> =
+            std::iter::successors(Some(relation), |below| Some(&**catalog.relations.get(&below.partition.as_ref()?.parent)?)).collect();
+        let mut slots = definitions.recording.iter().flatten();
+        let slot = slots.find(|(_, names)| !names.is_empty() && lineage.iter().any(|table| recording::is_named(names, catalog, table)));
+        Ok(slot.map(|(slot, _)| format!("replication slot \"{slot}\"")))
+    }
+
     /// Refuses `SET [UN]LOGGED` of a partitioned table, and where a logged table would refer to an unlogged one.
     pub(super) fn may_set_logged(&self, id: Oid, logged: bool) -> Result<()> {
         let relation = self.current(id)?;
-        if !logged && Definitions::in_database(self.catalog(), relation.database)?.publications.iter().any(|of| of.tables.contains_key(&id))
-        {
-            let message = format!("cannot change table \"{}\" to unlogged because it is part of a publication", relation.name);
+        if !logged && let Some(consumer) = self.consumer_of(&relation)? {
+            let message = format!("cannot change table \"{}\" to unlogged because it is part of {consumer}", relation.name);
             return Err(
                 SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message).detail("Unlogged relations cannot be replicated.")
             );
