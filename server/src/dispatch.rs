@@ -9,7 +9,6 @@ use clap::{ArgMatches, CommandFactory, FromArgMatches};
 use futures::future::LocalBoxFuture;
 
 use crate::cli::commands::{CommandLine, InitOptions, Task};
-use crate::init::WithoutMajority;
 
 /// How long `meridian init` waits for the node and its peers.
 const INIT_LIMIT: Duration = Duration::from_secs(30);
@@ -63,6 +62,5 @@ async fn run_command(invocation: Invocation) -> Result<bool> {
 
 async fn init(options: InitOptions) -> Result<()> {
     let tls = options.certs_dir.as_deref().map(crate::serve::tls_paths);
-    let without_majority = if options.require_majority { WithoutMajority::Refuse } else { WithoutMajority::Found };
-    crate::init::run_with(&options.host, INIT_LIMIT, tls, options.alone, without_majority).await
+    crate::init::run(&options.host, INIT_LIMIT, tls, options.alone).await
 }

@@ -10,42 +10,15 @@ use meridian_replication::transport::LatencyMatrix;
 use meridian_replication::transport::grpc::{GrpcConfig, GrpcTransport, TlsPaths, TransportLimits};
 use meridian_storage::{ActiveVersion, Version};
 
-/// What `init` does if no majority of the node's join addresses has answered at the end of its wait.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum WithoutMajority {
-    Found,
-    Refuse,
-}
-
-/// Asks the node that listens at `address` to found the cluster, trying until `limit` while it is not up yet, over TLS if material is given. `alone`: although most of
-/// the node's join addresses do not answer. Without it they have until `limit`: scripts may start and found one node before they start the others.
+/// Asks the node that listens at `address` to found the cluster, over TLS if material is given. Tries until `limit` while the node is not up yet, or
+/// while no majority of its join addresses answers. `alone`: it needs no majority.
 pub async fn run(address: &str, limit: Duration, tls: Option<TlsPaths>, alone: bool) -> Result<()> {
-    run_with(address, limit, tls, alone, WithoutMajority::Found).await
-}
-
-/// Like [`run`], with a choice of what happens after `limit`.
-pub(crate) async fn run_with(
-    address: &str,
-    limit: Duration,
-    tls: Option<TlsPaths>,
-    mut alone: bool,
-    without_majority: WithoutMajority,
-) -> Result<()> {
     let (transport, tasks) = client(tls).await?;
     let deadline = tokio::time::Instant::now() + limit;
     let outcome = loop {
         match registry::init(&*transport, address, alone).await {
             Ok(outcome) => break Ok(outcome),
-            Err(error) if error.is_final() => break Err(error),
-            Err(error) if tokio::time::Instant::now() >= deadline => {
-                if alone || without_majority == WithoutMajority::Refuse || !error.is_too_few() {
-                    break Err(error);
-                }
-                eprintln!(
-                    "warning: most of the other nodes have not answered for {limit:?}. The cluster is founded without them; one that belongs to another cluster will be refused"
-                );
-                alone = true;
-            }
+            Err(error) if error.is_final() || tokio::time::Instant::now() >= deadline => break Err(error),
             Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
         }
     };

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 use clap::{Arg, Command};
-use meridian_sql::session::settings::{ADVICE, Kind, PRESETS, SETTINGS};
+use meridian_sql::session::settings::{ADVICE, Kind, PRESETS, REPORTING, SETTINGS};
 
 /// What can be printed.
 #[derive(Clone, Debug, clap::Subcommand)]
@@ -59,9 +59,9 @@ pub fn page(mut cli: Command) -> String {
          `meridian reference page` prints this page from the code. A flag that several commands share is described once.\n\n## Commands\n",
     );
     commands(&cli, &mut out);
-    out += "\n## Settings\n\n`SET`, `SHOW`, `RESET`, `pg_settings`, and `options=-c%20name%3Dvalue` in a connection's URL. Names and meanings are PostgreSQL's where it has them.\n\n";
+    out += "\n## Settings\n\n`SET`, `SHOW`, `RESET`, `pg_settings`, and `options=-c%20name%3Dvalue` in a connection's URL. Names and meanings are PostgreSQL's where it has them. `pg_settings.context` says [who may change one](../operations/security.md#settings).\n\n";
     out += "| setting | default | values | meaning |\n|---|---|---|---|\n";
-    for setting in SETTINGS.iter().chain(PRESETS) {
+    for setting in SETTINGS.iter().chain(REPORTING).chain(PRESETS) {
         let default = default_from_flag(&cli, setting.name).unwrap_or_else(|| setting.default.to_owned());
         let default = if default.is_empty() { default } else { format!("`{default}`") };
         _ = writeln!(out, "| `{}` | {default} | {} | {} |", setting.name, values(setting.kind), cell(setting.about));
@@ -69,7 +69,7 @@ pub fn page(mut cli: Command) -> String {
     let advice: Vec<String> = ADVICE.iter().map(|setting| format!("`{}`", setting.name)).collect();
     _ = writeln!(
         out,
-        "\nThese advise PostgreSQL's planner, memory, maintenance and log. They are accepted and shown, and a notice says that they have no effect: {}.",
+        "\nThese are hints for PostgreSQL's planner and storage. They are accepted and shown, and a notice says that they have no effect: {}.",
         advice.join(", ")
     );
     out
@@ -182,7 +182,7 @@ MERIDIAN_FLAGS="--data-dir /var/lib/meridian --certs-dir /etc/meridian/certs"
 # One of three nodes, here the one on host db1:
 #   MERIDIAN_COMMAND=start
 #   MERIDIAN_FLAGS="--data-dir /var/lib/meridian --certs-dir /etc/meridian/certs --listen 0.0.0.0:26257 --rpc-listen 0.0.0.0:26357 --http 0.0.0.0:8080 --advertise db1:26357 --join db1:26357,db2:26357,db3:26357 --locality region=eu-west,zone=a"
-# When all of them run, once: meridian init --host db1:26357 --certs-dir /etc/meridian/certs --require-majority
+# When all of them run, once: meridian init --host db1:26357 --certs-dir /etc/meridian/certs
 
 # Every flag, with its default:
 "#;

@@ -132,23 +132,21 @@ fn too_few_answers_found_nothing_unless_the_operator_insists() -> Result<()> {
 }
 
 #[test]
-fn only_require_majority_keeps_init_from_founding_after_its_wait() -> Result<()> {
+fn init_founds_nothing_without_a_majority_after_its_wait() -> Result<()> {
     const FIRST: u16 = 960;
     let scratch = Scratch::new("majority")?;
-    // Each of the two waits for nodes that never start.
-    let strict = Server::start(options(scratch.path(), FIRST, 0, &[0, 2, 3])?)?;
-    let mut lenient = Server::start(options(scratch.path(), FIRST, 1, &[1, 2, 3])?)?;
-    let init = |node: usize, flags: &[&str]| {
-        Command::new(binary()).args(["init", "--host", &rpc(FIRST, node)]).args(flags).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()
+    // The node waits for two that never start.
+    let server = Server::start(options(scratch.path(), FIRST, 0, &TRIO)?)?;
+    let init = |flags: &[&str]| {
+        Command::new(binary()).args(["init", "--host", &rpc(FIRST, 0)]).args(flags).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()
     };
-    ensure!(init(0, &["--require-majority", "--alone"])?.wait_with_output()?.status.code() == Some(2));
-    let (refusing, founding) = (init(0, &["--require-majority"])?, init(1, &[])?);
-    let (refused, founded) = (refusing.wait_with_output()?, founding.wait_with_output()?);
-    let said = String::from_utf8_lossy(&refused.stderr);
-    ensure!(!refused.status.success() && said.contains("more than half of the nodes must answer"), "{said}");
-    ensure!(cluster_of(&strict).is_none(), "{}", strict.log());
-    ensure!(founded.status.success(), "{}", String::from_utf8_lossy(&founded.stderr));
-    lenient.wait_ready(LIMIT)?;
+    ensure!(init(&["--require-majority", "--alone"])?.wait_with_output()?.status.code() == Some(2));
+    for command in [init(&[])?, init(&["--require-majority"])?] {
+        let refused = command.wait_with_output()?;
+        let said = String::from_utf8_lossy(&refused.stderr);
+        ensure!(!refused.status.success() && said.contains("more than half of the nodes must answer"), "{said}");
+    }
+    ensure!(cluster_of(&server).is_none(), "{}", server.log());
     Ok(())
 }
 

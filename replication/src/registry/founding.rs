@@ -12,9 +12,9 @@
 //!   question. If all nodes have the same join addresses, two such halves share a process, and (V1) makes them one claim.
 //! * **(V3) Never beside a member.** A process that meets a member does not found.
 //!
-//! Addresses that do not answer count as votes against. An operator who knows that there is nobody can say so (`init --alone`); the command does so
-//! itself after half a minute. Should there be a cluster after all, the node meets it later, and then does not serve ([`super::strangers`]). A process
-//! that starts anew has forgotten whom it gave its vote.
+//! Addresses that do not answer count as votes against. An operator who knows that there is nobody can say so (`init --alone`). Should there be
+//! a cluster after all, the node meets it later, and then does not serve ([`super::strangers`]). A process that starts anew has forgotten whom it gave
+//! its vote.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -108,7 +108,7 @@ impl Registry {
             Verdict::Elsewhere(address) => Ok(Err(address)),
             Verdict::TooFew(silent) => {
                 let why = format!(
-                    "{TOO_FEW}: more than half of the nodes must answer, since there may be a cluster already, and there is no answer from {}. Start \
+                    "nothing is founded: more than half of the nodes must answer, since there may be a cluster already, and there is no answer from {}. Start \
                      them, or, if there is certainly no cluster, use `meridian init --alone`",
                     silent.join(", ")
                 );
@@ -137,15 +137,7 @@ impl Registry {
 /// How the refusal of a node begins beside whose store a damaged one lies.
 const SET_ASIDE: &str = "this node was a member of a cluster";
 
-/// How the refusal of a node begins most of whose join addresses do not answer.
-const TOO_FEW: &str = "nothing is founded";
-
 impl RegistryError {
-    /// Whether `init` was refused only because too few nodes answer.
-    pub fn is_too_few(&self) -> bool {
-        self.refusal_begins(TOO_FEW)
-    }
-
     /// Whether it is no use to ask for `init` again before somebody has done something about the node.
     pub fn is_final(&self) -> bool {
         self.refusal_begins(SET_ASIDE) || self.wants_tls()

@@ -127,7 +127,7 @@ pub(crate) struct InitOptions {
     /// Does not wait for the node's --join addresses to answer. Use it only if you are sure that no cluster exists yet.
     #[arg(long)]
     pub alone: bool,
-    /// Fails unless a majority of the node's --join addresses answers within 30 seconds. By default the cluster is then initialized anyway.
+    /// Fails unless a majority of the node's --join addresses answers within 30 seconds. This is the default.
     #[arg(long, conflicts_with = "alone")]
     pub require_majority: bool,
 }

@@ -24,11 +24,11 @@ Examples:
       --listen 0.0.0.0:26257 --rpc-listen 0.0.0.0:26357 --advertise db1:26357 \\
       --join db1:26357,db2:26357,db3:26357
   # Then initialize the cluster, once
-  meridian init --host db1:26357 --certs-dir certs --require-majority";
+  meridian init --host db1:26357 --certs-dir certs";
 
 pub(super) const INIT: &str = "\
 Examples:
-  meridian init --host db1:26357 --certs-dir certs --require-majority";
+  meridian init --host db1:26357 --certs-dir certs";
 
 pub(super) const CLUSTER: &str = "\
 Examples:
