@@ -57,7 +57,7 @@ shutdown:
 service:
   type: ClusterIP
 
-# A Secret whose key `key` encrypts the stores: --encryption-key.
+# A Secret whose key `key` encrypts the stores: --encryption-key. Backups then need `backup.keySecret`.
 encryptionKeySecret: ""
 
 backup:

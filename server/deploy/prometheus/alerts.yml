@@ -245,6 +245,15 @@ groups:
           summary: "The backup archive of {{ $labels.job }} lacks the last {{ $value | humanizeDuration }}."
           runbook: "Run meridian backup archive status. Check the free space of the target, and that the nodes see it."
 
+      - alert: MeridianBackupArchiveUnencrypted
+        expr: max by (job) (meridian_backup_archive_unencrypted) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The backup archive of {{ $labels.job }} is not encrypted, although a node's store is."
+          runbook: "Restart the nodes with --backup-key-file, or run meridian backup archive start with --allow-unencrypted."
+
       - alert: MeridianJobFailing
         expr: max by (job) (max_over_time(meridian_jobs_failing[1m])) > 0
         for: 10m
@@ -270,7 +279,7 @@ groups:
           severity: warning
         annotations:
           summary: "A replication slot of {{ $labels.job }} is {{ $value | humanizeDuration }} behind."
-          runbook: "Find it in pg_replication_slots. Restart its consumer, or drop the slot. Its changes take disk space until --snapshot-age-max, and then it is lost."
+          runbook: "Find it in pg_replication_slots. Restart its consumer, or drop the slot. Its changes take disk space until a disk is nearly full or max_slot_wal_keep_size is reached, and then it is lost."
 
       - alert: MeridianSlotLost
         expr: max by (job) (meridian_replication_slots_lost) > 0

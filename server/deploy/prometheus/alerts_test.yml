@@ -259,6 +259,8 @@ tests:
         values: 0x14 2x15
       - series: 'meridian_backup_archive_age_seconds{job="meridian", instance="a"}'
         values: 2x14 62+60x15
+      - series: 'meridian_backup_archive_unencrypted{job="meridian", instance="a"}'
+        values: 0x14 1x15
       - series: 'meridian_jobs_failing{job="meridian", instance="a"}'
         values: 0x9 1x20
       - series: 'meridian_jobs_overdue{job="meridian", instance="a"}'
@@ -276,6 +278,7 @@ tests:
           - {labels: '{alertname="MeridianCertificateExpiring"}', value: 1}
           - {labels: '{alertname="MeridianAuditLogBlocked"}', value: 1}
           - {labels: '{alertname="MeridianBackupArchiveBehind"}', value: 1}
+          - {labels: '{alertname="MeridianBackupArchiveUnencrypted"}', value: 1}
           - {labels: '{alertname="MeridianJobFailing"}', value: 1}
           - {labels: '{alertname="MeridianJobOverdue"}', value: 1}
 

@@ -34,8 +34,7 @@ use super::residency::Stores;
 use super::target::Target;
 use super::tenure::Tenure;
 use super::time::Millis;
-use super::timeline;
-use super::{Cluster, unavailable};
+use super::{Cluster, ownership, timeline, unavailable};
 
 const ROW: Key = Key::from_static(&[CLUSTER_PREFIX, b'a']);
 /// How often nodes look at the row while there is no archive.
@@ -69,12 +68,20 @@ pub(super) struct State {
     /// So that a node which does not reach the target can check a placement. From cluster version 10.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     stores: Option<Stores>,
+    /// It was started with `--allow-unencrypted`. An archiver of an earlier release drops this field.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allows_unencrypted: bool,
 }
 
 impl State {
     /// The age of the newest restorable instant, or of the archive while there is none.
     pub fn age(&self, now: Timestamp) -> Duration {
         now.since(self.restorable.unwrap_or(self.started).timestamp())
+    }
+
+    /// Whether it writes without a key, although nobody has allowed that.
+    pub fn lacks_key(&self) -> bool {
+        self.restorable.is_some() && self.key.is_none() && !self.allows_unencrypted
     }
 
     /// Copies into the row what the archiver knows by now.
@@ -153,6 +160,11 @@ impl Archive {
         self.seen.lock().as_ref().map(|state| state.age(self.cluster.kv().now()))
     }
 
+    /// See [`State::lacks_key`].
+    pub fn lacks_key(&self) -> bool {
+        self.seen.lock().as_ref().is_some_and(State::lacks_key)
+    }
+
     /// The row's bytes, and what they say.
     pub async fn read(&self) -> Result<Option<(Bytes, State)>> {
         let row = self.system.get(ROW).await.map_err(unavailable)?;
@@ -176,7 +188,7 @@ impl Archive {
     }
 
     /// Starts the archive or changes its settings. Returns the new settings.
-    pub async fn start(&self, change: &Change, target: &Target) -> Result<Settings> {
+    pub async fn start(&self, change: &Change, target: &Target, allows_unencrypted: bool) -> Result<Settings> {
         loop {
             let (row, old) = self.read().await?.unzip();
             let history = History::record(&self.system, old.as_ref().map(|old| &old.settings)).await?;
@@ -194,6 +206,7 @@ impl Archive {
                 loss: None,
                 lag: None,
                 stores: self.stores_of(target),
+                allows_unencrypted,
             };
             if self.replace(row, Some(state)).await? {
                 self.announce_change().await;
@@ -269,6 +282,7 @@ impl Archive {
         let target = Arc::new(Target::open(&self.cluster.flags, &settings.target).await?);
         // A node with another directory under that path must not split the archive.
         target.prepare_main(&self.cluster.id).await?;
+        ownership::claim(&target, state.started).await?;
         let claimed = State { archiver: Some((node, Millis::before(now))), stores: self.stores_of(&target), ..state };
         if !self.replace(Some(row), Some(claimed)).await? {
             return Ok(());

@@ -5,8 +5,7 @@
 //!
 //! 1. the flag;
 //! 2. the last archive in the same target, running or stopped;
-//! 3. the last archive in any target;
-//! 4. the default.
+//! 3. the default.
 //!
 //! A stop deletes the archive's row, because nodes of earlier releases take any such row for a running archive. So the settings of earlier
 //! archives are in a second row, the [`History`].
@@ -59,11 +58,11 @@ pub(super) struct Change {
 }
 
 impl Change {
-    /// Takes the omitted settings from `history`, or from the defaults if it is empty.
+    /// Takes the omitted settings from `history`, or from the defaults if it lacks the target.
     pub async fn complete(&self, history: &History, flags: &BackupFlags) -> Result<Settings> {
         // Different URLs can name one target: `nightly` and `file:///backups/nightly`.
         let location = store::open(flags, &self.target).await?.path("");
-        let mut stored = history.0.last();
+        let mut stored = None;
         for earlier in history.0.iter().rev() {
             if store::open(flags, &earlier.target).await.is_ok_and(|store| store.path("") == location) {
                 stored = Some(earlier);

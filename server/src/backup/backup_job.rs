@@ -12,6 +12,7 @@ use super::chain::{Chain, Listing};
 use super::create::{Backup, is_kept, remove_unused_files};
 use super::foreground::{Foreground, elsewhere, input_of, report};
 use super::layer::{Layer, LayerId};
+use super::ownership::mark_manual;
 use super::peers::Place;
 use super::progress::{Progress, format_bytes};
 use super::spans::SpanSet;
@@ -62,12 +63,23 @@ struct Input {
     previous: Option<LayerId>,
 }
 
+/// For whom a layer is written.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Owner {
+    /// It expires with the archive's retention.
+    Archive,
+    User,
+}
+
 /// Writes a layer up to the present: an increment that continues `after`, or a full backup. Returns the line of the result.
-pub(super) async fn write(timeline: &Timeline, after: Option<Continuation>, progress: &Progress) -> Result<String> {
+pub(super) async fn write(timeline: &Timeline, after: Option<Continuation>, owner: Owner, progress: &Progress) -> Result<String> {
     let (cluster, previous) = (&timeline.cluster, after.and_then(|after| after.previous));
     let id = LayerId::new(after.map(|after| after.from), Millis::present(&**cluster.kv()).await, cluster.random());
     let what = id.from.map_or_else(|| format!("full backup at {}", id.to), |from| format!("increment from {from} to {}", id.to));
     progress.begin("writing", None);
+    if owner == Owner::User {
+        mark_manual(&timeline.target, id).await?;
+    }
     let job = match timeline.place() {
         Some(place) => {
             Foreground::create(cluster, JobKind::Backup, &format!("{what} in {}", place.url), &Input { place, id, previous }).await?

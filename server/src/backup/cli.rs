@@ -81,12 +81,12 @@ pub(crate) enum ArchiveCommand {
     Start {
         #[command(flatten)]
         destination: Destination,
-        /// Time between full backups. A restore replays the changes since the last one. If omitted, the stored value stays; the first
-        /// archive uses 24h.
+        /// Time between full backups. A restore replays the changes since the last one. If omitted, the target's last value stays; a new
+        /// target gets 24h.
         #[arg(long, value_parser = flags::duration)]
         full_every: Option<Duration>,
-        /// How far back a restore can go. The archiver deletes older backups in the target, including manual ones. If omitted, the stored
-        /// value stays; the first archive uses 7d.
+        /// How far back a restore can go. The archiver deletes the older backups that it has written. If omitted, the target's last value
+        /// stays; a new target gets 7d.
         #[arg(long, value_parser = flags::duration)]
         retention: Option<Duration>,
     },
@@ -114,6 +114,9 @@ pub(crate) struct Destination {
     /// Target for the rows that must stay in a region. Repeat it for each region. Later backups to the same main target reuse it.
     #[arg(long = "regional-target", value_name = "REGION=TARGET", value_parser = regional_target)]
     regional_targets: Vec<(String, String)>,
+    /// Writes an unencrypted backup if the node's store is encrypted and the node has no backup key.
+    #[arg(long)]
+    allow_unencrypted: bool,
     #[command(flatten)]
     connection: Connection,
 }
@@ -127,7 +130,7 @@ pub(crate) struct Source {
     connection: Connection,
 }
 
-fn regional_target(text: &str) -> Result<(String, String), &'static str> {
+pub(super) fn regional_target(text: &str) -> Result<(String, String), &'static str> {
     let parts = text.split_once('=').filter(|(region, url)| !region.is_empty() && !region.contains("://") && !url.is_empty());
     parts.map(|(region, url)| (region.to_owned(), url.to_owned())).ok_or("it is not of the form REGION=TARGET")
 }
@@ -159,21 +162,32 @@ pub(crate) async fn restore(options: RestoreOptions) -> Result<()> {
 impl NodeCommand {
     fn into_request(self) -> (Connection, Request) {
         match self {
-            NodeCommand::Create { destination: Destination { to, regional_targets, connection }, incremental } => (
+            NodeCommand::Create { destination: Destination { to, regional_targets, allow_unencrypted, connection }, incremental } => (
                 connection,
-                Request::Create { target: to, regional_targets: regional_targets.into_iter().collect(), is_incremental: incremental },
+                Request::Create {
+                    target: to,
+                    regional_targets: regional_targets.into_iter().collect(),
+                    is_incremental: incremental,
+                    allows_unencrypted: allow_unencrypted,
+                },
             ),
             NodeCommand::List(Source { from, connection }) => (connection, Request::List { target: from }),
             NodeCommand::Verify(Source { from, connection }) => (connection, Request::Verify { target: from }),
             NodeCommand::RotateKey(Source { from, connection }) => (connection, Request::RotateKey { target: from }),
             NodeCommand::NewTimeline { to, connection } => (connection, Request::NewTimeline { target: to }),
             NodeCommand::Archive(ArchiveCommand::Start {
-                destination: Destination { to, regional_targets, connection },
+                destination: Destination { to, regional_targets, allow_unencrypted, connection },
                 full_every,
                 retention,
             }) => (
                 connection,
-                Request::StartArchive { target: to, regional_targets: regional_targets.into_iter().collect(), full_every, retention },
+                Request::StartArchive {
+                    target: to,
+                    regional_targets: regional_targets.into_iter().collect(),
+                    full_every,
+                    retention,
+                    allows_unencrypted: allow_unencrypted,
+                },
             ),
             NodeCommand::Archive(ArchiveCommand::Stop(connection)) => (connection, Request::StopArchive),
             NodeCommand::Archive(ArchiveCommand::Status(connection)) => (connection, Request::ArchiveStatus),

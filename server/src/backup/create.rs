@@ -17,6 +17,7 @@ use super::chunks::{ChunkWriter, Written};
 use super::keys::Key;
 use super::layer::{self, Layer, LayerId};
 use super::layer_writer::LayerWriter;
+use super::ownership::is_marker;
 use super::progress::Progress;
 use super::spans::SpanSet;
 use super::target::{Target, if_present, to_json};
@@ -188,7 +189,8 @@ async fn remove_files_except(target: &Target, id: LayerId, layer: Option<&Layer>
         layer.iter().flat_map(|layer| (0..layer.manifest.chunks.len()).map(|number| layer.chunk_file(number))).collect();
     for store in target.stores().await? {
         let mut names = store.list().await?;
-        names.retain(|name| LayerId::of_file(name) == Some((id, false)) && !used.contains(name));
+        let is_used = |name: &String| used.contains(name) || (layer.is_some() && is_marker(name));
+        names.retain(|name| LayerId::of_file(name) == Some((id, false)) && !is_used(name));
         store.delete(names).await?;
     }
     Ok(())

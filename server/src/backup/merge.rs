@@ -15,6 +15,7 @@ use tokio::sync::Mutex;
 use super::chain::{Chain, Listing};
 use super::chunks::{ChunkWriter, Pending, Region, Written};
 use super::layer::{self, Chunk, Extent, Layer, LayerId, Manifest};
+use super::ownership::Ownership;
 use super::progress::Progress;
 use super::retention::has_readers;
 use super::spans::SpanSet;
@@ -34,9 +35,11 @@ struct Group {
     inputs: Vec<LayerId>,
 }
 
-/// Deletes what earlier rounds have replaced, and merges the increments of each `window` that has ended before `before`.
+/// Deletes what earlier rounds have replaced, and merges the archive's increments of each `window` that has ended before `before`.
 pub(super) async fn merge_increments(timeline: &Timeline, window: Duration, before: Millis, upkeep: &Mutex<()>) -> Result<()> {
-    let listing = Listing::read(&timeline.target).await?;
+    let mut listing = Listing::read(&timeline.target).await?;
+    let ownership = Ownership::read(&timeline.target).await?;
+    listing.layers.retain(|id| ownership.is_of_archive(id));
     let (increments, containers) = outermost(&listing);
     let mut outcome = Ok(());
     for id in containers {

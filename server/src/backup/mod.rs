@@ -3,7 +3,7 @@
 //! ```text
 //!   commands   cli, drill, protocol, service, inspect, recover
 //!   jobs       backup_job, restore_job, foreground
-//!   archive    archive (its row), archive_settings, archiver, tenure, increments, holes, merge, health, retention
+//!   archive    archive (its row), archive_settings, archiver, tenure, increments, holes, merge, health, retention, ownership
 //!   writing    create (a whole layer), layer_writer (asks the nodes), copy (one node's part), chunks, residency, timeline
 //!   restoring  restore, restore_report, source (the catalog), scope, load (divides the keys), sorted_run
 //!   both       peers (messages between nodes), chain, layer, spans, progress
@@ -32,6 +32,7 @@ mod layer;
 mod layer_writer;
 mod load;
 mod merge;
+mod ownership;
 mod peers;
 mod progress;
 pub(crate) mod protocol;

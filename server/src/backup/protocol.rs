@@ -32,6 +32,9 @@ pub(super) enum Request {
         target: String,
         regional_targets: RegionalTargets,
         is_incremental: bool,
+        // Nodes of earlier releases refuse a request that has this field.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        allows_unencrypted: bool,
     },
     List {
         target: String,
@@ -61,6 +64,8 @@ pub(super) enum Request {
         regional_targets: RegionalTargets,
         full_every: Option<Duration>,
         retention: Option<Duration>,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        allows_unencrypted: bool,
     },
     StopArchive,
     ArchiveStatus,

@@ -1,13 +1,15 @@
-//! Deletes the files that have expired, unless the timeline is being read.
+//! Deletes the archive's files that have expired, unless the timeline is being read.
 //!
 //! A reader may be a node of another cluster, so its lease is a file in the target. The file holds the instant at which the lease ends.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_sql::error::{Result, SqlState};
 use tokio::time::sleep;
 
 use super::layer::LayerId;
+use super::ownership::Ownership;
 use super::target::{Target, if_present, read_json, to_json};
 use super::time::Millis;
 use super::{Cluster, chain, compute, timeline};
@@ -66,32 +68,44 @@ pub(super) async fn has_readers(cluster: &Cluster, target: &Target) -> Result<bo
     target.log().delete(names).await.map(|()| false)
 }
 
-/// Deletes the files that no instant from `oldest` on needs, those of unfinished layers too. `false`: a reader has delayed that.
+/// Deletes the archive's files that no instant from `oldest` on needs, those of unfinished layers too. `false`: a reader has delayed that.
 pub(super) async fn prune(cluster: &Cluster, target: &Target, oldest: Millis) -> Result<bool> {
     if has_readers(cluster, target).await? {
         return Ok(false);
     }
     let layers = LayerId::list(target).await?;
     let Some(limit) = chain::expired_before(&layers, oldest) else { return Ok(true) };
+    let ownership = Arc::new(Ownership::read(target).await?);
+    ownership.record_expiry(target, limit).await?;
     // A merged layer has chunks under the names of its inputs.
-    let merged_from = layers.iter().filter(|id| id.to >= limit).filter_map(|id| id.from).min();
-    let mut is_done = delete_before(cluster, target, limit, merged_from).await?;
+    let merged_from = layers.iter().filter(|id| id.to >= limit && ownership.is_of_archive(id)).filter_map(|id| id.from).min();
+    let mut is_done = delete_before(cluster, target, ownership, limit, merged_from).await?;
     // This timeline covers the whole retention.
     for earlier in target.earlier_timelines().await? {
-        is_done &= delete_before(cluster, &earlier, Millis(u64::MAX), None).await?;
+        let ownership = Arc::new(Ownership::read(&earlier).await?);
+        is_done &= delete_before(cluster, &earlier, ownership, Millis(u64::MAX), None).await?;
     }
     Ok(is_done)
 }
 
-/// Deletes the layers that end before `limit`, except for the chunks of increments that begin at `kept_from` or later.
-async fn delete_before(cluster: &Cluster, target: &Target, limit: Millis, kept_from: Option<Millis>) -> Result<bool> {
+/// Deletes the archive's layers that end before `limit`, except for pinned ones and the chunks of increments that begin at `kept_from` or later.
+async fn delete_before(
+    cluster: &Cluster,
+    target: &Target,
+    ownership: Arc<Ownership>,
+    limit: Millis,
+    kept_from: Option<Millis>,
+) -> Result<bool> {
+    let pinned = Arc::new(ownership.pinned(target).await?);
     // The manifests of full backups go first, then those of increments, then chunks: what an interrupted run leaves is whole.
     for store in target.stores().await? {
         let names = if_present(store.list().await)?.unwrap_or_default();
+        let (ownership, pinned) = (ownership.clone(), pinned.clone());
         let expired = compute(move || {
+            let has_expired = |id: &LayerId| id.to < limit && ownership.is_of_archive(id) && !pinned.iter().any(|pin| pin.contains(id));
             let mut groups: [Vec<String>; 3] = Default::default();
             for name in names {
-                let Some((id, is_manifest)) = LayerId::of_file(&name).filter(|(id, _)| id.to < limit) else { continue };
+                let Some((id, is_manifest)) = LayerId::of_file(&name).filter(|(id, _)| has_expired(id)) else { continue };
                 match is_manifest {
                     true => groups[usize::from(id.from.is_some())].push(name),
                     false if kept_from.is_some() && id.from >= kept_from => {}

@@ -18,10 +18,10 @@ use meridian_txn::api::BACKUPS;
 
 use super::archive::Archive;
 use super::archive_settings::Change;
-use super::backup_job::{self, BackupJob, Continuation};
+use super::backup_job::{self, BackupJob, Continuation, Owner};
 use super::flags::BackupFlags;
 use super::inspect::{self, Inspection};
-use super::keys::Key;
+use super::keys::{self, Key};
 use super::peers::Worker;
 use super::progress::Progress;
 use super::protocol::{OUTPUT, PROGRESS, RegionalTargets, Request, put_line};
@@ -76,10 +76,13 @@ impl BackupService {
         service
     }
 
-    /// `None` while there is no archive.
-    pub fn archive_metric(&self) -> Option<Metric> {
+    /// The archive's age is absent while there is no archive.
+    pub fn archive_metrics(&self) -> Vec<Metric> {
+        let help = "1 if this node's store is encrypted and the backup archive is not, unless that was allowed.";
+        let unencrypted = Metric::gauge("backup_archive_unencrypted", help, u64::from(self.is_store_encrypted && self.archive.lacks_key()));
         let help = "Age of the newest instant that the backup archive can restore.";
-        self.archive.age().map(|age| Metric::gauge("backup_archive_age_seconds", help, age.as_secs()))
+        let age = self.archive.age().map(|age| Metric::gauge("backup_archive_age_seconds", help, age.as_secs()));
+        age.into_iter().chain([unencrypted]).collect()
     }
 
     /// Answers a request, up to CommandComplete. The request ends when its client leaves.
@@ -138,11 +141,11 @@ impl BackupService {
 
     pub(super) async fn run(&self, request: &Request, progress: &Progress) -> Result<Vec<String>> {
         match request {
-            Request::Create { target, regional_targets, is_incremental } => {
+            Request::Create { target, regional_targets, is_incremental, allows_unencrypted } => {
+                self.check_encryption(*allows_unencrypted).await?;
                 let timeline = Timeline::open(&self.cluster, self.create_target(target, regional_targets).await?).await?;
                 let after = if *is_incremental { Some(Continuation::of(&self.cluster, &timeline.target, false).await?) } else { None };
-                let line = Box::pin(backup_job::write(&timeline, after, progress)).await?;
-                Ok([line].into_iter().chain(self.encryption_warning(&timeline.target)).collect())
+                Ok(vec![Box::pin(backup_job::write(&timeline, after, Owner::User, progress)).await?])
             }
             Request::List { target } => inspect::run(Inspection::List, &self.cluster, self.target(target).await?, progress).await,
             Request::Verify { target } => inspect::run(Inspection::Verify, &self.cluster, self.target(target).await?, progress).await,
@@ -157,9 +160,9 @@ impl BackupService {
                 let request = RestoreRequest { target: target.clone(), at, timeline, database: database.clone(), ignores_placement };
                 Box::pin(restore_job::restore(&self.cluster, &self.archive, request, progress)).await
             }
-            Request::StartArchive { target, regional_targets, full_every, retention } => {
-                self.start_archive(Change { target: target.clone(), full_every: *full_every, retention: *retention }, regional_targets)
-                    .await
+            Request::StartArchive { target, regional_targets, full_every, retention, allows_unencrypted } => {
+                let change = Change { target: target.clone(), full_every: *full_every, retention: *retention };
+                self.start_archive(change, regional_targets, *allows_unencrypted).await
             }
             Request::StopArchive => Box::pin(self.stop_archive(progress)).await,
             Request::ArchiveStatus => self.archive_status().await,
@@ -181,10 +184,14 @@ impl BackupService {
         Ok(Arc::new(target))
     }
 
-    fn encryption_warning(&self, target: &Target) -> Option<String> {
-        let warning =
-            "warning: this node's store is encrypted, and its backups are not: that needs --backup-key-file or --backup-key-command";
-        (self.is_store_encrypted && target.keys().is_empty()).then(|| warning.to_owned())
+    /// Fails if this node would copy its encrypted store to unencrypted files.
+    async fn check_encryption(&self, allows_unencrypted: bool) -> Result<()> {
+        if !self.is_store_encrypted || allows_unencrypted || !keys::load(&self.cluster.flags).await?.is_empty() {
+            return Ok(());
+        }
+        let error =
+            SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "this node's store is encrypted, and it has no key for backups");
+        Err(error.hint("Start the nodes with --backup-key-file or --backup-key-command, or add --allow-unencrypted."))
     }
 
     /// Fails while the archiver writes to `target` with another key than this node's first.
@@ -199,17 +206,17 @@ impl BackupService {
         Err(error.hint("Put that key first on every node. The archiver reads its keys once a minute."))
     }
 
-    async fn start_archive(&self, change: Change, regional_targets: &RegionalTargets) -> Result<Vec<String>> {
+    async fn start_archive(&self, change: Change, regional_targets: &RegionalTargets, allows_unencrypted: bool) -> Result<Vec<String>> {
         if [change.full_every, change.retention].into_iter().flatten().any(|period| period < ARCHIVE_PERIOD_MIN) {
             return Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, "--full-every and --retention must be at least 1s"));
         }
+        self.check_encryption(allows_unencrypted).await?;
         let target = self.create_target(&change.target, regional_targets).await?;
         let destinations = residency::destinations(&self.cluster, &target, None, self.cluster.kv().now()).await?;
         destinations.refused().map_or(Ok(()), |(_, error)| Err(error.clone()))?;
         Timeline::open(&self.cluster, target.clone()).await?;
-        let mut lines = self.archive.start(&change, &target).await?.describe();
+        let mut lines = self.archive.start(&change, &target, allows_unencrypted).await?.describe();
         lines.insert(0, "the archive is started; meridian backup archive status shows when it can restore".into());
-        lines.extend(self.encryption_warning(&target));
         Ok(lines)
     }
 
@@ -221,7 +228,7 @@ impl BackupService {
             target.prepare_writing(&self.cluster.id).await?;
             let timeline = Timeline::open(&self.cluster, target).await?;
             let after = Continuation::of(&self.cluster, &timeline.target, true).await?;
-            backup_job::write(&timeline, Some(after), progress).await
+            backup_job::write(&timeline, Some(after), Owner::Archive, progress).await
         };
         let failed = |error: SqlError| SqlError {
             message: format!("the archive is stopped without its last increment: {}", error.message),
@@ -245,7 +252,7 @@ impl BackupService {
             Err(error) => Some(format!("warning: the archive's job cannot be read: {}", error.message)),
         });
         lines.extend(state.lag.iter().flat_map(|lag| lag.describe()));
-        if self.is_store_encrypted && state.restorable.is_some() && state.key.is_none() {
+        if self.is_store_encrypted && state.lacks_key() {
             lines.push("warning: this node's store is encrypted, and the archive is not".into());
         }
         lines.extend(state.key.map(|key| format!("key: {key}")));

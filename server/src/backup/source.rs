@@ -15,6 +15,7 @@ use meridian_storage::mvcc::ExportedVersion;
 use super::chain::{Chain, Listing};
 use super::keys::KeyId;
 use super::layer::{Chunk, Layer, LayerId};
+use super::ownership::Ownership;
 use super::progress::Progress;
 use super::spans::SpanSet;
 use super::target::Target;
@@ -109,12 +110,13 @@ pub(super) async fn verify(target: &Arc<Target>, listing: &Listing, progress: &P
     // Earlier layers restore nothing, and the archiver may be deleting them.
     let oldest = periods.first().map_or(newest, |(first, _)| *first);
     let is_restorable = |at: Millis| periods.iter().any(|(first, last)| (*first..=*last).contains(&at));
+    let ownership = Ownership::read(target).await?;
     progress.begin("verifying files", None);
     let mut all = Layer::read_all(target, layers.iter().copied().filter(|id| id.to >= oldest).collect());
     while let Some(layer) = all.try_next().await? {
         let is_merged = |id: &LayerId| layers.iter().any(|other| other.to >= id.to && other.from.is_some() && other.from <= id.from);
         let is_lost = |id: &LayerId| id.to > oldest && !is_restorable(id.to) && layers.binary_search(id).is_err() && !is_merged(id);
-        if let Some(lost) = layer.manifest.previous.filter(is_lost) {
+        if let Some(lost) = layer.manifest.previous.filter(|id| is_lost(id) && !ownership.has_expired(id)) {
             let path = target.main().path(&lost.manifest_file());
             return Err(SqlError::new(SqlState::UNDEFINED_FILE, format!("the changes up to {} are missing: \"{path}\" is gone", lost.to)));
         }

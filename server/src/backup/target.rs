@@ -168,6 +168,11 @@ impl Target {
         self.root.path("")
     }
 
+    /// The store that all timelines share.
+    pub fn root(&self) -> &dyn Store {
+        &*self.root
+    }
+
     /// See [`LOG_FOLDER`].
     pub fn log(&self) -> &dyn Store {
         &*self.log

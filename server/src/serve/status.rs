@@ -130,7 +130,7 @@ impl NodeStatus for Status {
         metrics.extend(clients::metrics(&listener));
         metrics.extend(clients::limit_metrics(&node.database));
         metrics.extend(statements(&node));
-        metrics.extend(listener.backups().and_then(|backups| backups.archive_metric()));
+        metrics.extend(listener.backups().into_iter().flat_map(|backups| backups.archive_metrics()));
         metrics
     }
 }

@@ -24,6 +24,20 @@ pub(super) fn catch_up(server: &Server) -> Result<()> {
     wait_until("the archive catches up", LIMIT, || status(server, "restorable up to: ").and_then(is_past).as_deref() == Some("t")).map(drop)
 }
 
+/// Waits until the archiver has written another full backup, and has deleted it again.
+pub(super) fn wait_for_expiry(server: &Server, target: &str) -> Result<()> {
+    let fulls = || -> Result<Vec<String>> {
+        let listed = meridian(server, &["backup", "list", "--from", target])?;
+        Ok(listed.lines().filter_map(|line| Some(line.strip_prefix("full backup at ")?.split_once(',')?.0.to_owned())).collect())
+    };
+    let (before, mut next) = (fulls()?.pop(), None);
+    wait_until("another full backup", LIMIT, || {
+        next = fulls().unwrap_or_default().pop();
+        next > before
+    })?;
+    wait_until("that backup expires", LIMIT, || fulls().is_ok_and(|left| left.iter().all(|at| Some(at) != next.as_ref()))).map(drop)
+}
+
 #[test]
 fn another_node_continues_the_archive() -> Result<()> {
     let scratch = Scratch::new("archive")?;
@@ -53,14 +67,28 @@ fn another_node_continues_the_archive() -> Result<()> {
 }
 
 #[test]
-fn expired_backups_are_deleted() -> Result<()> {
+fn the_archive_deletes_only_its_own_expired_backups() -> Result<()> {
     let scratch = Scratch::new("archive-retention")?;
     let (server, target) = (start(&scratch, "node", port(644))?, scratch.path().join("target"));
-    meridian(&server, &["backup", "create", "--to", "target"])?;
-    let first = files(&target, ".manifest")?.remove(0);
+    let create = |flags: &[&str]| meridian(&server, &[&["backup", "create", "--to", "target"], flags].concat());
+    create(&[])?;
+    create(&["--incremental"])?;
+    // As an earlier release leaves them.
+    files(&target, ".manual")?.iter().try_for_each(|marker| std::fs::remove_file(target.join(marker)))?;
+    let mut manual = files(&target, ".manifest")?;
     std::fs::write(target.join("notes.txt"), "not ours")?;
     meridian(&server, &["backup", "archive", "start", "--to", "target", "--full-every", "1s", "--retention", "4s"])?;
-    wait_until("the first backup expires", LIMIT, || !target.join(&first).exists())?;
+    catch_up(&server)?;
+    create(&[])?;
+    wait_for_expiry(&server, "target")?;
+    sql(&server, "defaultdb", &["CREATE TABLE pinned ()"])?;
+    let increment = create(&["--incremental"])?;
+    let pinned_at = increment.split([' ', ',']).nth(4).context("the end of the increment")?;
+    manual.extend(files(&target, ".manual")?.iter().map(|marker| marker.replace(".manual", ".manifest")));
+    wait_for_expiry(&server, "target")?;
+    ensure!(manual.len() == 4 && manual.iter().all(|name| target.join(name).exists()), "{manual:?}");
+    meridian(&server, &["restore", "--from", "target", "--at", pinned_at, "--database", "defaultdb", "--as", "copy"])?;
+    sql(&server, "copy", &["TABLE pinned"])?;
     let at = sql(&server, "defaultdb", &["CREATE TABLE last ()", "SELECT now()"])?;
     meridian(&server, &["backup", "archive", "stop"])?;
     let restored = start(&scratch, "restored", port(646))?;
@@ -91,7 +119,8 @@ fn omitted_flags_keep_their_stored_values() -> Result<()> {
     meridian(&server, &["backup", "archive", "stop"])?;
     ensure_started("--to first", "12h", "2160h")?;
 
-    // A new target inherits the settings. A known target gets its own back, under any of its names.
-    ensure_started("--to second --retention 1h", "12h", "1h")?;
+    // A new target gets the defaults. A known target gets its own settings back, under any of its names.
+    ensure_started("--to second --retention 1h", "24h", "1h")?;
+    ensure_started("--to third", "24h", "168h")?;
     ensure_started(&format!("--to file://{}", scratch.path().join("first").display()), "12h", "2160h")
 }

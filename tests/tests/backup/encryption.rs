@@ -1,7 +1,8 @@
 //! Encrypted backups, and the rotation of their keys.
 
-use meridian_tests::process::wait_until;
+use meridian_tests::process::{metric, wait_until};
 
+use super::archive::{LIMIT, catch_up};
 use super::*;
 
 /// The key of `scripts/backup-fixture`, and its id.
@@ -69,6 +70,50 @@ fn a_rotation_waits_for_the_archiver() -> Result<()> {
     meridian(&server, &rotate)?;
     set_keys(&scratch, &[NEW_KEY.0])?;
     meridian(&server, &["backup", "verify", "--from", "target"]).map(drop)
+}
+
+#[test]
+fn an_encrypted_store_gets_an_unencrypted_backup_only_on_request() -> Result<()> {
+    let (scratch, sql_port) = (Scratch::new("backup-unencrypted")?, port(540));
+    let plain = start(&scratch, "node", sql_port)?;
+    let archive = ["backup", "archive", "start", "--to", "archive"];
+    meridian(&plain, &archive)?;
+    catch_up(&plain)?;
+    drop(plain);
+
+    let key_command = format!("echo {}", OLD_KEY.0);
+    let server = Server::start_ready(options(&scratch, "node", sql_port).flag("--encryption-key-command", &key_command))?;
+    let alert = || metric(server.http_port(), "meridian_backup_archive_unencrypted ");
+    catch_up(&server)?;
+    wait_until("the running archive raises the alert", LIMIT, || alert() == Some(1))?;
+    for command in [&archive[..], &["backup", "create", "--to", "manual"]] {
+        ensure_fails(meridian(&server, command), "--allow-unencrypted")?;
+        ensure!(!scratch.path().join("manual").exists());
+        meridian(&server, &[command, &["--allow-unencrypted"]].concat())?;
+    }
+    wait_until("the alert ends", LIMIT, || alert() == Some(0))?;
+    drop(server);
+
+    let recover = |flags: &[&str]| {
+        let mut command = Command::new(binary());
+        command.args([
+            "store",
+            "recover",
+            "--data-dir",
+            "node",
+            "--backup-dir",
+            ".",
+            "--encryption-key-command",
+            &key_command,
+            "--confirm",
+        ]);
+        output_of(command.args(flags).current_dir(scratch.path()))
+    };
+    ensure_fails(recover(&["--to", "plain"]), "--allow-unencrypted")?;
+    recover(&["--to", "plain", "--allow-unencrypted"])?;
+    recover(&["--to", "encrypted", "--backup-key-command", &key_command])?;
+    ensure!(scratch.path().join("encrypted/ENCRYPTED").exists());
+    Ok(())
 }
 
 #[test]

@@ -72,7 +72,9 @@ fn other_layers_replace_a_damaged_one_and_verify_names_it() -> Result<()> {
 fn a_backup_does_not_expire_while_it_is_read() -> Result<()> {
     let scratch = Scratch::new("archive-reader")?;
     let (bucket, server) = (Bucket::start(&scratch, port(802))?, start_filled(&scratch, port(804))?);
-    meridian(&server, &["backup", "create", "--to", TARGET])?;
+    meridian(&server, &["backup", "archive", "start", "--to", TARGET])?;
+    catch_up(&server)?;
+    meridian(&server, &["backup", "archive", "stop"])?;
     let (is_open, reader) = (Arc::new(AtomicBool::new(false)), s3::start_with_buckets(&scratch, "new", port(806))?);
     let gate = is_open.clone();
     let (sender, is_reading) = std::sync::mpsc::channel();

@@ -42,8 +42,7 @@ fn a_drill_restores_checks_and_leaves_nothing() -> Result<()> {
     std::fs::create_dir(&room)?;
     let source = Server::start_ready(options(&scratch, "source", port(856)).flag("--encryption-key", &key.display().to_string()))?;
     create_shop(&source)?;
-    let said = meridian(&source, &["backup", "create", "--to", "target"])?;
-    ensure!(said.contains("warning: this node's store is encrypted, and its backups are not"), "{said}");
+    meridian(&source, &["backup", "create", "--to", "target", "--allow-unencrypted"])?;
     let drill = |target: &str| {
         let mut command = Command::new(binary());
         command.args(["backup", "drill", "--from", target, "--memory-mib", "1024", "--backup-dir"]).arg(scratch.path());

@@ -115,8 +115,8 @@ fn a_bucket_holds_backups_and_an_archive() -> Result<()> {
     ensure!(faults.load(Ordering::SeqCst) == 0, "the requests were repeated");
 
     meridian(&source, &["backup", "archive", "start", "--to", target, "--full-every", "2s", "--retention", "1s"])?;
-    let is_deleted = || meridian(&source, &["backup", "list", "--from", target]).is_ok_and(|listed| !listed.contains(&first));
-    wait_until("the first backup expires", LIMIT, is_deleted)?;
+    super::archive::wait_for_expiry(&source, target)?;
+    ensure!(meridian(&source, &["backup", "list", "--from", target])?.contains(&first), "the manual backup was deleted");
     sql(&source, "shop", &["DELETE FROM item WHERE id > 400"])?;
     meridian(&source, &["backup", "archive", "start", "--to", target, "--full-every", "24h", "--retention", "7d"])?;
     meridian(&source, &["backup", "archive", "stop"])?;
