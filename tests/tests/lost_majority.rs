@@ -12,6 +12,7 @@ const MANUAL: &str = include_str!("../../docs/operations/lost-majority.md");
 const LIMIT: Duration = Duration::from_secs(90);
 /// Longer than the time by which the recovered instant trails the failure.
 const SETTLING: Duration = Duration::from_secs(11);
+const CONFINED_KEY: &str = "Qz7-in-Lisbon";
 
 fn output_of(command: &mut Command) -> Result<String> {
     let output = command.output()?;
@@ -78,6 +79,12 @@ impl Disaster {
         output_of(Command::new("sh").args(["-c", &script]).env("MERIDIAN", binary()).envs(variables))
     }
 
+    /// Those of the directories in `targets` that have `text` in a file.
+    fn targets_with(&self, text: &str, targets: &str) -> Result<String> {
+        let script = format!("grep -rlaF {text} {targets} | cut -d/ -f1 | sort -u");
+        output_of(Command::new("sh").args(["-c", &script]).current_dir(self.scratch.path()))
+    }
+
     /// Returns the report, and the new cluster.
     fn recover(&self, flags: &str, locality: &str) -> Result<(String, Server)> {
         let before = checksums(&self.data_dir(2))?;
@@ -114,9 +121,10 @@ async fn one_lagging_node_of_three_gives_a_consistent_and_recent_cluster() -> Re
     sql(first, "CREATE TABLE quiet AS SELECT g FROM generate_series(1, 100) g")?;
     sql(
         first,
-        "CREATE TABLE alone (id int PRIMARY KEY); ALTER TABLE alone CONFIGURE ZONE USING num_replicas = 1, constraints = '[+region=r2]'",
+        "CREATE TABLE alone (id text PRIMARY KEY); ALTER TABLE alone CONFIGURE ZONE USING num_replicas = 1, constraints = '[+region=r2]'",
     )?;
     wait_for_one_replica(first, "alone")?;
+    sql(first, &format!("INSERT INTO alone VALUES ('{CONFINED_KEY}')"))?;
     sql(first, "CREATE TABLE parent (id serial PRIMARY KEY); CREATE TABLE child (id int PRIMARY KEY REFERENCES parent)")?;
     // Its spilled intents are older than all of the writer's commits, and it stays open.
     let batch = connect(&first.url()).await.map_err(anyhow::Error::msg)?;
@@ -129,7 +137,11 @@ async fn one_lagging_node_of_three_gives_a_consistent_and_recent_cluster() -> Re
     disaster.lose_two_nodes()?;
     let commits = writer.await?;
 
-    let (report, server) = disaster.recover("", "region=r2")?;
+    let refused = disaster.step(1, "", "");
+    ensure!(refused.as_ref().is_err_and(|error| error.to_string().contains("--regional-target r2=TARGET")), "{refused:?}");
+    let (report, server) = disaster.recover("--regional-target r2=r2", "region=r2")?;
+    assert_eq!(disaster.targets_with(CONFINED_KEY, "recovered r2")?, "r2");
+    assert_eq!(sql(&server, "TABLE alone")?, CONFINED_KEY);
     ensure!(report.contains("Every range has a surviving replica"), "{report}");
     let recovered: usize = sql(&server, "SELECT count(*) FROM parent")?.parse()?;
     let settled = commits.iter().filter(|commit| **commit + SETTLING < paused).count();
@@ -157,7 +169,7 @@ fn a_range_without_a_survivor_is_named_and_comes_from_the_archive() -> Result<()
 
     let report = disaster.step(0, "", "")?;
     ensure!(report.contains("No replica has survived: gone."), "{report}");
-    let (report, server) = disaster.recover("--archive archive", "region=r0")?;
+    let (report, server) = disaster.recover("--archive archive --regional-target r0=r0", "region=r0")?;
     ensure!(report.contains("From the archive: gone."), "{report}");
     assert_eq!(
         sql(&server, "SELECT (SELECT array_agg(id ORDER BY id) FROM kept), (SELECT array_agg(id ORDER BY id) FROM gone)")?,

@@ -69,6 +69,14 @@ impl Destinations {
         self.of_keys.parts(&Span::all()).into_iter().filter(|(_, own)| *own == destination).map(|(span, _)| span).collect()
     }
 
+    /// Follows the placement rules in `rules`, and leaves out the `dropped` spans. `node` writes the backup.
+    pub fn new(rules: &[ExportedVersion], dropped: impl IntoIterator<Item = Span>, stores: &Stores, node: &Locality) -> Self {
+        let mut destinations = Destinations::default();
+        span_configs(rules).iter().for_each(|(span, config)| destinations.place(span, config, stores, node));
+        dropped.into_iter().for_each(|span| destinations.set(&span, Destination::Nowhere));
+        destinations
+    }
+
     /// The keys that a full backup does not hold.
     pub fn left_out(&self) -> SpanSet {
         self.spans_to(&Destination::Nowhere)
@@ -122,13 +130,11 @@ pub(super) async fn destinations(cluster: &Cluster, target: &Target, after: Opti
         }
     };
     let (rules, mut earlier) = tokio::try_join!(biased; read_all(cluster, span_config_rows(), at, Selection::Rows), changes)?;
-    let (mut destinations, stores) = (Destinations::default(), Stores::of(target));
-    span_configs(&rules).iter().for_each(|(span, config)| destinations.place(span, config, &stores, &cluster.locality));
+    let stores = Stores::of(target);
     // A dropped partition loses its placement rule at once, and its rows only later.
-    let Some(after) = after else {
-        dropped_spans(cluster, at).await?.iter().for_each(|(span, _)| destinations.set(span, Destination::Nowhere));
-        return Ok(destinations);
-    };
+    let left_out = if after.is_none() { dropped_spans(cluster, at).await? } else { Vec::new() };
+    let mut destinations = Destinations::new(&rules, left_out.into_iter().map(|(span, _)| span), &stores, &cluster.locality);
+    let Some(after) = after else { return Ok(destinations) };
     if earlier.is_empty() {
         return Ok(destinations);
     }
@@ -177,6 +183,11 @@ pub(super) struct Stores {
 impl Stores {
     pub fn of(target: &Target) -> Self {
         Stores { regions: target.regions().map(|(region, _)| region.to_owned()).collect(), is_local: target.main().is_local() }
+    }
+
+    /// For a command outside the cluster, whose main store is in no known region.
+    pub fn of_regions(regions: Vec<String>) -> Self {
+        Stores { regions, is_local: false }
     }
 
     /// The region whose store takes the rows of a span, if `node` writes the backup.

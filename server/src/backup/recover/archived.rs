@@ -54,18 +54,17 @@ impl Archive {
         Ok(Chain::to(&self.listing, at, &SpanSet::all())?)
     }
 
-    /// Replaces what `store` has in `spans`, which ascend, with the versions that restore `at`.
+    /// Writes to `store` the versions that restore `at` in `spans`, which ascend.
     pub async fn copy(&self, spans: &[Span], at: Timestamp, store: &dyn Engine) -> Result<()> {
+        let Some(last) = spans.last() else { return Ok(()) };
+        let has_rows = last.end > table_span().start;
         let chain = self.chain_to(at)?;
         let Source { image, .. } = Source::read(&self.target, chain.layers().collect(), at, &Progress::default()).await?;
-        let mut batch = Batch::new();
-        spans.iter().for_each(|span| mvcc::clear(&mut batch, span));
-        store.apply(&batch)?;
         let mut layers = Layer::read_all(&self.target, chain.layers().collect());
         while let Some(layer) = layers.try_next().await? {
             // An increment may have a version below the full backup, and lack the tombstone that followed it.
             let after = layer.id.from.map_or(Timestamp::ZERO, |_| chain.full.to.timestamp());
-            for number in 0..layer.manifest.chunks.len() {
+            for (number, _) in layer.manifest.chunks.iter().enumerate().filter(|(_, chunk)| has_rows || chunk.has_metadata) {
                 store.apply(&select(&layer.read_chunk(&self.target, number).await?, (spans, after), &image))?;
             }
             store.apply(&select(&layer.tail(&self.target)?, (spans, after), &image))?;

@@ -5,10 +5,12 @@
 //!   survivor   a copy of each store, with its committed log entries applied
 //!   plan       the instant, and the source of each span
 //!   archived   the spans that come from backups
+//!   sources    reads the spans, and finds the rows that must stay in a region
 //! ```
 
 mod archived;
 mod plan;
+mod sources;
 mod survivor;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,22 +23,23 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use meridian_sql::catalog::backup::{counter_spans, table_span};
 use meridian_storage::encryption::Keyring;
 use meridian_storage::mvcc::{Export, Selection};
-use meridian_storage::{Reader, Span};
+use meridian_storage::{Key, Reader, Span};
 
 use self::archived::Archive;
 use self::plan::{Origin, Plan};
+use self::sources::Sources;
 use self::survivor::Survivor;
-use super::chunks::{ChunkWriter, Pending};
+use super::chunks::{ChunkWriter, Pending, Region};
+use super::cli::regional_target;
 use super::flags::BackupFlags;
 use super::keys::random_bytes;
 use super::layer::{self, LayerId, Manifest};
 use super::progress::{Progress, format_bytes};
+use super::residency::Destinations;
+use super::spans::SpanSet;
 use super::target::{Target, if_present};
 use super::time::Millis;
 use crate::store_command::Names;
-
-/// The survivor whose scratch copy takes the archive's versions.
-const ARCHIVE_HOST: usize = 0;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct RecoverOptions {
@@ -46,12 +49,18 @@ pub(crate) struct RecoverOptions {
     /// Target for the new backup: a directory in --backup-dir, or s3://BUCKET/PREFIX. It must not contain a backup yet.
     #[arg(long, value_name = "TARGET")]
     to: String,
+    /// Target for the rows that must stay in a region. Repeat it for each region.
+    #[arg(long = "regional-target", value_name = "REGION=TARGET", value_parser = regional_target)]
+    regional_targets: Vec<(String, String)>,
     /// Target with the cluster's backups or archive, used for ranges that have no surviving replica.
     #[arg(long, value_name = "TARGET")]
     archive: Option<String>,
     /// Writes the backup. Without this flag the command only reports what would be lost.
     #[arg(long)]
     confirm: bool,
+    /// Writes an unencrypted backup of encrypted stores, if no backup key is given.
+    #[arg(long)]
+    allow_unencrypted: bool,
     #[command(flatten)]
     backups: BackupFlags,
 }
@@ -64,6 +73,11 @@ pub(crate) async fn run(options: RecoverOptions, keys: &Keyring) -> Result<()> {
         if_present(LayerId::list(&target).await)?.is_none_or(|layers| layers.is_empty()),
         "the target of --to holds a backup already: name a new one"
     );
+    if keys.current().is_some() && target.keys().is_empty() && !options.allow_unencrypted {
+        let refusal = "the stores are encrypted, so the backup needs --backup-key-file, --backup-key-command or --allow-unencrypted";
+        ensure!(!options.confirm, refusal);
+        println!("Before --confirm: {refusal}.");
+    }
     let open = |dir: &PathBuf| Survivor::open(dir, keys).with_context(|| format!("reading the store in {}", dir.display()));
     let survivors: Vec<Survivor> = options.data_dirs.iter().map(open).collect::<Result<_>>()?;
     let cluster = cluster_of(&survivors)?;
@@ -72,24 +86,27 @@ pub(crate) async fn run(options: RecoverOptions, keys: &Keyring) -> Result<()> {
         None => None,
     };
     let plan = Plan::make(&survivors, archive.as_ref().map(|archive| archive.end.timestamp()))?;
-    let archived = plan.spans_from(Origin::Archive);
-    let archive = archive.filter(|_| !archived.is_empty());
+    let archive = archive.filter(|_| !plan.spans_from(Origin::Archive).is_empty());
     archive.as_ref().map(|archive| archive.chain_to(plan.at.timestamp())).transpose()?;
-    report(&survivors, &plan);
+    let sources = Sources::open(&survivors, &plan, archive.as_ref())?;
+    sources.fetch(&Span::new(Span::all().start, table_span().start)).await?;
+    let regional: BTreeMap<String, String> = options.regional_targets.into_iter().collect();
+    let regions = regional.keys().cloned().chain(target.regions().map(|(region, _)| region.to_owned())).collect();
+    let destinations = sources.destinations(regions)?;
+    report(&survivors, &plan, &destinations);
     archive.iter().filter_map(Archive::warning).for_each(|warning| println!("{warning}"));
-    if keys.current().is_some() && target.keys().is_empty() {
-        println!("The stores are encrypted, and the backup will not be: it needs --backup-key-file or --backup-key-command for that.");
+    if let Some(refusal) = placement_refusal(&plan, &destinations) {
+        ensure!(!options.confirm, refusal);
+        println!("Before --confirm: {refusal}");
     }
     if !options.confirm {
         println!("Nothing was changed. Add --confirm to write the backup.");
         return Ok(());
     }
 
-    target.create(&cluster, &BTreeMap::new()).await?;
-    if let Some(archive) = archive {
-        archive.copy(&archived, plan.at.timestamp(), &survivors[ARCHIVE_HOST].engine).await?;
-    }
-    let bytes = write_backup(&survivors, &plan, cluster, &Arc::new(target)).await?;
+    target.create(&cluster, &regional).await?;
+    sources.fetch(&table_span()).await?;
+    let bytes = write_backup(&survivors, &sources, &destinations, cluster, &Arc::new(target)).await?;
     println!(
         "Wrote a full backup of {} ({}). Restore it into a new cluster: meridian restore --from {}",
         plan.at,
@@ -107,7 +124,13 @@ fn cluster_of(survivors: &[Survivor]) -> Result<String> {
     Ok(format!("{:032x}", first.ident.cluster))
 }
 
-fn report(survivors: &[Survivor], plan: &Plan) {
+/// Why some rows have no target. Lost rows need none.
+fn placement_refusal(plan: &Plan, destinations: &Destinations) -> Option<String> {
+    let is_read = |refused: &SpanSet| plan.parts.iter().any(|(span, origin)| *origin != Origin::Lost && refused.overlaps(span));
+    destinations.refused().filter(|(refused, _)| is_read(refused)).map(|(_, error)| crate::changes::explain(error))
+}
+
+fn report(survivors: &[Survivor], plan: &Plan, destinations: &Destinations) {
     for Survivor { dir, ident, ranges, last_contact, .. } in survivors {
         let (node, last_contact) = (ident.node.0, Millis::before(*last_contact));
         println!("{}: node {node}, {} ranges, last in contact with a majority at about {last_contact}", dir.display(), ranges.len());
@@ -119,7 +142,11 @@ fn report(survivors: &[Survivor], plan: &Plan) {
     for tables in archived.iter().map(|span| names.in_span(span)).collect::<BTreeSet<String>>() {
         println!("From the archive: {tables}.");
     }
-    let hex = |key: &[u8]| key.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+    // The boundary of a range may be the key of a row.
+    let hex = |key: &Key| match destinations.is_main(key) {
+        true => key.iter().map(|byte| format!("{byte:02x}")).collect::<String>(),
+        false => "(hidden)".to_owned(),
+    };
     for span in &lost {
         println!("No replica has survived: {}. Keys {} to {}.", names.in_span(span), hex(&span.start), hex(&span.end));
     }
@@ -133,38 +160,47 @@ fn report(survivors: &[Survivor], plan: &Plan) {
 }
 
 /// Returns the size of the backup's files.
-async fn write_backup(survivors: &[Survivor], plan: &Plan, cluster: String, target: &Arc<Target>) -> Result<u64> {
+async fn write_backup(
+    survivors: &[Survivor],
+    sources: &Sources<'_>,
+    destinations: &Destinations,
+    cluster: String,
+    target: &Arc<Target>,
+) -> Result<u64> {
+    let plan = sources.plan;
     let (id, at, progress) = (LayerId::new(None, plan.at, u64::from_le_bytes(random_bytes()?)), plan.at.timestamp(), Progress::default());
     let chunks = ChunkWriter::new(target, id, &progress)?;
     for (span, origin) in &plan.parts {
-        let store = match origin {
-            Origin::Survivor(number) => &survivors[*number].engine,
-            Origin::Archive => &survivors[ARCHIVE_HOST].engine,
-            Origin::Lost => continue,
-        };
-        copy(store, Export::new(span.clone(), at, Selection::Rows), &chunks).await?;
+        let Some(store) = sources.store(*origin) else { continue };
+        for (region, spans) in destinations.divide(&span.clone().into()) {
+            for span in spans.iter() {
+                copy(store, Export::new(span.clone(), at, Selection::Rows), &chunks, &region).await?;
+            }
+        }
         for counters in counter_spans().iter().filter_map(|counters| counters.intersect(span)) {
-            copy(store, Export::new(counters, at, Selection::Newer(at)), &chunks).await?;
+            copy(store, Export::new(counters, at, Selection::Newer(at)), &chunks, &None).await?;
         }
     }
     let starts = plan.parts.iter().map(|(Span { start, .. }, _)| start);
-    let borders = starts.filter(|start| **start > table_span().start).map(|start| BASE64.encode(start)).collect();
+    let borders =
+        starts.filter(|start| **start > table_span().start && destinations.is_main(start)).map(|start| BASE64.encode(start)).collect();
     let cluster_version = survivors.iter().map(|survivor| survivor.version).max().context("there is no survivor")?;
     let chunk_key = chunks.key.as_ref().map(|key| key.to_text());
-    let (chunks, tail) = chunks.finish().await?;
+    let (mut chunks, tail) = chunks.finish().await?;
+    destinations.hide_keys(&mut chunks);
     let manifest = Manifest { borders, chunk_key, ..Manifest::new(id, cluster, cluster_version, chunks) };
     Ok(layer::write_manifest(target, id, &manifest, tail).await? + manifest.chunk_bytes())
 }
 
-async fn copy(store: &dyn Reader, first: Export, chunks: &ChunkWriter<'_>) -> Result<()> {
+async fn copy(store: &dyn Reader, first: Export, chunks: &ChunkWriter<'_>, region: &Region) -> Result<()> {
     let (mut pending, mut next) = (Pending::default(), Some(first));
     while let Some(export) = next {
         let page = export.scan(store)?;
         pending.add(&export, &page);
         if chunks.is_full(&pending) {
-            chunks.write(std::mem::take(&mut pending), &None).await?;
+            chunks.write(std::mem::take(&mut pending), region).await?;
         }
         next = page.rest;
     }
-    Ok(chunks.add_rest(pending, &None).await?)
+    Ok(chunks.add_rest(pending, region).await?)
 }

@@ -23,7 +23,7 @@ pub(super) struct Survivor {
     pub collected_below: Timestamp,
     /// It is dropped before the copy that it has open.
     pub engine: RocksEngine,
-    _copy: ScratchCopy,
+    pub copy: ScratchCopy,
 }
 
 impl Survivor {
@@ -36,7 +36,7 @@ impl Survivor {
         let (version, ranges) = (ActiveVersion::of_store(copy.path())?.get(), replay(&engine)?);
         let last_contact = ranges.iter().map(|range| range.last_contact).max().context("this node has no replica")?;
         let collected_below = retention::oldest_readable(&engine, last_contact)?;
-        Ok(Survivor { dir: dir.to_owned(), ident, version, ranges, last_contact, collected_below, engine, _copy: copy })
+        Ok(Survivor { dir: dir.to_owned(), ident, version, ranges, last_contact, collected_below, engine, copy })
     }
 
     /// How far the range with this key is complete here; `None` without a replica.
