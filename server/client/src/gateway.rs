@@ -10,7 +10,8 @@ use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Config, Error};
 
 use super::libpq;
-use super::tls::{Tls, Words};
+use super::tls::Tls;
+use super::words::Words;
 
 /// Where a server of ours listens, if nobody says anything else.
 const DEFAULT: [(&str, &str); 4] = [("host", "127.0.0.1"), ("port", "26257"), ("user", "root"), ("dbname", "defaultdb")];
@@ -104,19 +105,21 @@ impl Gateway {
             Some(cause) => format!("{e}: {cause}"),
             None => e.to_string(),
         })?;
-        if let Some(service) = words.service.clone().or_else(|| std::env::var("PGSERVICE").ok()) {
+        if let Some(service) = words.get("service").map(str::to_owned).or_else(|| libpq::variable("PGSERVICE")) {
             for (word, value) in libpq::service(&service)? {
                 if !words.fill(&word, &value) {
                     libpq::fill(&mut config, &word, &value)?;
                 }
             }
         }
+        words.fill_from_environment();
         libpq::fill_from_environment(&mut config)?;
         for (word, value) in otherwise {
             libpq::fill(&mut config, word, value)?;
         }
-        libpq::fill_from_password_file(&mut config, words.passfile.as_deref());
-        let tls = Tls::new(words)?;
+        libpq::fill_from_password_file(&mut config, words.get("passfile"));
+        words.enforce(&mut config)?;
+        let tls = Tls::new(&words)?;
         Ok(Gateway { config, tls, settings: Vec::new(), memory: None })
     }
 }
@@ -145,6 +148,8 @@ pub fn advice(error: &str) -> Option<&'static str> {
         "The server wants TLS: say sslmode=verify-full and sslrootcert=FILE, where FILE is the ca.crt of its cluster"
     } else if has(&["server does not support TLS"]) {
         "The server speaks no TLS: say sslmode=disable, if nobody can listen in on the way"
+    } else if has(&["did not use channel binding"]) {
+        "This client has no channel binding: use sslmode=verify-full in place of channel_binding=require (PGCHANNELBINDING)"
     } else if has(&["password missing"]) {
         "The server asks for a password: set PGPASSWORD, or write it into ~/.pgpass"
     } else if has(&["requires a valid client certificate", "CertificateRequired"]) {

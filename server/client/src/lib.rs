@@ -4,6 +4,7 @@ pub mod gateway;
 pub mod libpq;
 pub mod socket;
 mod tls;
+mod words;
 
 use std::sync::Arc;
 

@@ -25,10 +25,13 @@ const VARIABLES: [(&str, &str); 9] = [
     ("PGCONNECT_TIMEOUT", "connect_timeout"),
 ];
 
+/// Variables that libpq sends as settings of the session.
+const SETTINGS: [(&str, &str); 2] = [("PGTZ", "timezone"), ("PGDATESTYLE", "datestyle")];
+
 /// Where the system's service file is, if PGSYSCONFDIR does not say it.
 const SYSTEM_DIR: &str = "/etc/postgresql-common";
 
-fn variable(name: &str) -> Option<String> {
+pub(crate) fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
@@ -41,6 +44,13 @@ pub fn fill_from_environment(config: &mut Config) -> Result<(), String> {
     for (name, word) in VARIABLES {
         if let Some(value) = variable(name) {
             fill(config, word, &value).map_err(|error| format!("{name}: {error}"))?;
+        }
+    }
+    for (name, setting) in SETTINGS {
+        if let Some(value) = variable(name).filter(|value| !value.eq_ignore_ascii_case("default")) {
+            let escaped = value.replace('\\', "\\\\").replace(' ', "\\ ");
+            let options = format!("{} -c {setting}={escaped}", config.get_options().unwrap_or_default());
+            config.options(options);
         }
     }
     Ok(())
@@ -116,10 +126,9 @@ fn service_in(text: &str, name: &str) -> Result<Option<Vec<(String, String)>>, u
     Ok(found)
 }
 
-/// Takes the password from a file, if there is none yet. `file`: the one that the connection string names.
+/// Takes the password from a file, if there is none yet. `file`: the one that `passfile` names.
 pub fn fill_from_password_file(config: &mut Config, file: Option<&str>) {
-    let named = file.map(str::to_owned).or_else(|| variable("PGPASSFILE")).map(PathBuf::from);
-    let Some(path) = named.or_else(|| home(".pgpass")).filter(|_| config.get_password().is_none()) else { return };
+    let Some(path) = file.map(PathBuf::from).or_else(|| home(".pgpass")).filter(|_| config.get_password().is_none()) else { return };
     let Some(text) = private_text(&path) else { return };
     let host = match (config.get_hosts().first(), config.get_hostaddrs().first()) {
         (Some(Host::Tcp(name)), _) => name.clone(),

@@ -9,6 +9,10 @@
 //!           verify-full    and it must be for the host that was asked for
 //!   sslrootcert            roots, by default ~/.postgresql/root.crt
 //!   sslcert, sslkey        who we are, by default ~/.postgresql/postgresql.crt and .key
+//!   sslcertmode=disable    no client certificate is sent
+//!   sslcrl                 revoked certificates, by default ~/.postgresql/root.crl
+//!   sslsni=0               the handshake does not name the host
+//!   ssl_min_protocol_version, ssl_max_protocol_version
 //! ```
 //! Each word has its environment variable (PGSSLMODE, …), which counts if the URL does not have the word.
 
@@ -23,145 +27,13 @@ use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
+use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme, SupportedProtocolVersion};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_postgres::config::SslMode;
 use tokio_postgres::tls::{ChannelBinding, MakeTlsConnect, TlsConnect, TlsStream};
 
-/// The words that the driver does not know, as they were given: those about TLS, and where the rest is written.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Words {
-    mode: Option<String>,
-    roots: Option<String>,
-    certificate: Option<String>,
-    key: Option<String>,
-    /// A section of a service file.
-    pub service: Option<String>,
-    /// A password file.
-    pub passfile: Option<String>,
-}
-
-impl Words {
-    /// A connection string without these words, and those.
-    pub fn taken_from(text: &str) -> Result<(String, Self), String> {
-        let mut words = Words::default();
-        if text.starts_with("postgres://") || text.starts_with("postgresql://") {
-            let Some((before, query)) = text.split_once('?') else { return Ok((text.to_owned(), words)) };
-            let mut rest = Vec::new();
-            for pair in query.split('&') {
-                let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
-                if !words.take(key, || unescaped(value))? {
-                    rest.push(pair);
-                }
-            }
-            let rest = if rest.is_empty() { String::new() } else { format!("?{}", rest.join("&")) };
-            return Ok((format!("{before}{rest}"), words));
-        }
-        let mut rest = String::new();
-        for (key, value, whole) in pairs(text)? {
-            if !words.take(key, || Ok(value))? {
-                rest.push_str(whole);
-                rest.push(' ');
-            }
-        }
-        Ok((rest, words))
-    }
-
-    /// Keeps a value from elsewhere, unless the connection string has one. Answers whether the key is one of these words.
-    pub fn fill(&mut self, key: &str, value: &str) -> bool {
-        let place = self.place(key);
-        let is_ours = place.is_some();
-        if let Some(place) = place {
-            place.get_or_insert_with(|| value.to_owned());
-        }
-        is_ours
-    }
-
-    /// Keeps the value if the key is one of these words.
-    fn take(&mut self, key: &str, value: impl FnOnce() -> Result<String, String>) -> Result<bool, String> {
-        let Some(place) = self.place(key) else { return Ok(false) };
-        *place = Some(value()?);
-        Ok(true)
-    }
-
-    fn place(&mut self, key: &str) -> Option<&mut Option<String>> {
-        Some(match key {
-            "sslmode" => &mut self.mode,
-            "sslrootcert" => &mut self.roots,
-            "sslcert" => &mut self.certificate,
-            "sslkey" => &mut self.key,
-            "service" => &mut self.service,
-            "passfile" => &mut self.passfile,
-            _ => return None,
-        })
-    }
-
-    /// What was not said is as the environment says.
-    fn or_environment(self) -> Self {
-        let or = |word: Option<String>, name: &str| word.or_else(|| std::env::var(name).ok()).filter(|value| !value.is_empty());
-        Words {
-            mode: or(self.mode, "PGSSLMODE"),
-            roots: or(self.roots, "PGSSLROOTCERT"),
-            certificate: or(self.certificate, "PGSSLCERT"),
-            key: or(self.key, "PGSSLKEY"),
-            ..self
-        }
-    }
-}
-
-/// `%2F` and the like.
-fn unescaped(text: &str) -> Result<String, String> {
-    let mut bytes = Vec::new();
-    let mut rest = text.as_bytes();
-    while let Some((first, after)) = rest.split_first() {
-        let escaped = after.get(..2).and_then(|two| u8::from_str_radix(std::str::from_utf8(two).ok()?, 16).ok());
-        match (first, escaped) {
-            (b'%', Some(byte)) => {
-                bytes.push(byte);
-                rest = &after[2..];
-            }
-            _ => {
-                bytes.push(*first);
-                rest = after;
-            }
-        }
-    }
-    String::from_utf8(bytes).map_err(|_| format!("{text:?} is not UTF-8"))
-}
-
-/// The pairs of `key=value key='another value'`: key, value, and both as they stand there.
-fn pairs(text: &str) -> Result<Vec<(&str, String, &str)>, String> {
-    let mut all = Vec::new();
-    let mut rest = text.trim_start();
-    while !rest.is_empty() {
-        let (key, after) = rest.split_once('=').ok_or_else(|| format!("missing \"=\" after {rest:?} in connection info string"))?;
-        let value_at = rest.len() - after.trim_start().len();
-        let mut value = String::new();
-        let (mut quoted, mut escaped, mut end) = (false, false, rest.len());
-        for (at, c) in rest[value_at..].char_indices() {
-            match c {
-                _ if escaped => {
-                    value.push(c);
-                    escaped = false;
-                }
-                '\\' => escaped = true,
-                '\'' => quoted = !quoted,
-                c if c.is_whitespace() && !quoted => {
-                    end = value_at + at;
-                    break;
-                }
-                c => value.push(c),
-            }
-        }
-        if quoted {
-            return Err("unterminated quoted string in connection info string".into());
-        }
-        all.push((key.trim(), value, &rest[..end]));
-        rest = rest[end..].trim_start();
-    }
-    Ok(all)
-}
+use super::words::Words;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mode {
@@ -181,10 +53,9 @@ pub struct Tls {
 }
 
 impl Tls {
-    /// As these words and the environment ask for it. Certificates are read here.
-    pub fn new(words: Words) -> Result<Self, String> {
-        let words = words.or_environment();
-        let mode = match words.mode.as_deref() {
+    /// As these words ask for it. Certificates are read here.
+    pub fn new(words: &Words) -> Result<Self, String> {
+        let mode = match words.get("sslmode") {
             Some("disable") => Mode::Disable,
             Some("allow") => Mode::Allow,
             None | Some("prefer") => Mode::Prefer,
@@ -193,13 +64,17 @@ impl Tls {
             Some("verify-full") => Mode::VerifyFull,
             Some(other) => return Err(format!("invalid sslmode value: {other:?}")),
         };
-        let home = |name: &str| std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".postgresql").join(name));
+        let file = |key: &str, default: &str| {
+            let in_home = || Some(PathBuf::from(std::env::var_os("HOME")?).join(".postgresql").join(default)).filter(|path| path.exists());
+            words.get(key).map(PathBuf::from).or_else(in_home)
+        };
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-        let roots = words.roots.map(PathBuf::from).or_else(|| home("root.crt").filter(|path| path.exists()));
-        let verifier: Arc<dyn ServerCertVerifier> = match (mode, roots) {
+        let verifier: Arc<dyn ServerCertVerifier> = match (mode, file("sslrootcert", "root.crt")) {
             (Mode::Require | Mode::VerifyCa | Mode::VerifyFull, Some(path)) => {
-                let inner = WebPkiServerVerifier::builder_with_provider(read_roots(&path)?, provider.clone()).build();
-                let inner = inner.map_err(|e| format!("{}: {e}", path.display()))?;
+                let revoked = file("sslcrl", "root.crl").as_deref().map(read_revocations).transpose()?.unwrap_or_default();
+                let inner = WebPkiServerVerifier::builder_with_provider(read_roots(&path)?, provider.clone());
+                let inner =
+                    inner.with_crls(revoked).enforce_revocation_expiration().build().map_err(|e| format!("{}: {e}", path.display()))?;
                 if mode == Mode::VerifyFull { inner } else { Arc::new(AnyName(inner)) }
             }
             (Mode::VerifyCa | Mode::VerifyFull, None) => {
@@ -208,20 +83,21 @@ impl Tls {
             _ => Arc::new(Anybody(provider.clone())),
         };
         let config = ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
+            .with_protocol_versions(&protocol_versions(words)?)
             .map_err(|e| e.to_string())?
             .dangerous()
             .with_custom_certificate_verifier(verifier);
-        let certificate = words.certificate.map(PathBuf::from).or_else(|| home("postgresql.crt").filter(|path| path.exists()));
-        let config = match certificate {
-            Some(certificate) if mode != Mode::Disable => {
-                let key = words.key.map(PathBuf::from).or_else(|| home("postgresql.key")).unwrap_or_default();
+        let mut config = match file("sslcert", "postgresql.crt") {
+            Some(certificate) if mode != Mode::Disable && words.get("sslcertmode") != Some("disable") => {
+                let key =
+                    file("sslkey", "postgresql.key").ok_or("a client certificate needs sslkey=FILE, or ~/.postgresql/postgresql.key")?;
                 let chain: Vec<_> = read_certificates(&certificate)?;
                 let secret = PrivateKeyDer::from_pem_file(&key).map_err(|e| format!("private key file {}: {e}", key.display()))?;
                 config.with_client_auth_cert(chain, secret).map_err(|e| format!("{}: {e}", certificate.display()))?
             }
             _ => config.with_no_client_auth(),
         };
+        config.enable_sni = words.get("sslsni") != Some("0");
         Ok(Tls { mode, config: Arc::new(config) })
     }
 
@@ -239,6 +115,27 @@ impl Tls {
     pub fn connector(&self) -> Connector {
         Connector { tls: self.config.clone().into(), host: None }
     }
+}
+
+fn protocol_versions(words: &Words) -> Result<Vec<&'static SupportedProtocolVersion>, String> {
+    const NAMES: [&str; 4] = ["TLSv1", "TLSv1.1", "TLSv1.2", "TLSv1.3"];
+    let minor = |key: &str, default: usize| match words.get(key) {
+        Some(name) => {
+            NAMES.iter().position(|known| known.eq_ignore_ascii_case(name)).ok_or_else(|| format!("invalid {key} value: {name:?}"))
+        }
+        None => Ok(default),
+    };
+    let allowed = minor("ssl_min_protocol_version", 0)?..=minor("ssl_max_protocol_version", 3)?;
+    let supported = [(3, &rustls::version::TLS13), (2, &rustls::version::TLS12)];
+    let versions: Vec<_> = supported.into_iter().filter(|(minor, _)| allowed.contains(minor)).map(|(_, version)| version).collect();
+    if versions.is_empty() { Err("the range of SSL protocol versions has neither TLSv1.2 nor TLSv1.3".into()) } else { Ok(versions) }
+}
+
+fn read_revocations(path: &Path) -> Result<Vec<CertificateRevocationListDer<'static>>, String> {
+    let wrong = |e: &dyn std::fmt::Display| format!("certificate revocation list {}: {e}", path.display());
+    let all = CertificateRevocationListDer::pem_file_iter(path).map_err(|e| wrong(&e))?;
+    let all = all.collect::<Result<Vec<_>, _>>().map_err(|e| wrong(&e))?;
+    if all.is_empty() { Err(wrong(&"it has no list in PEM format")) } else { Ok(all) }
 }
 
 fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
@@ -405,26 +302,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_words_about_tls_are_taken_out_of_both_forms() {
-        let words = |mode: &str, roots: &str| Words { mode: Some(mode.into()), roots: Some(roots.into()), ..Words::default() };
-        assert_eq!(
-            Words::taken_from("postgresql://me@h:1/d?sslmode=verify-full&application_name=x&sslrootcert=%2Fa%20b%2Fca.crt"),
-            Ok(("postgresql://me@h:1/d?application_name=x".into(), words("verify-full", "/a b/ca.crt")))
-        );
-        assert_eq!(
-            Words::taken_from(r"host=h sslrootcert = '/a b/it\'s.crt' password='a = b'  sslmode=require"),
-            Ok(("host=h password='a = b' ".into(), words("require", "/a b/it's.crt")))
-        );
-        assert!(Words::taken_from("host").is_err() && Words::taken_from("host='x").is_err());
-    }
-
-    #[test]
     fn a_mode_that_does_not_exist_or_has_no_root_is_refused() {
-        let tls = |mode: &str, roots: Option<&str>| {
-            let words = Words { mode: Some(mode.into()), roots: roots.map(str::to_owned), ..Words::default() };
-            Tls::new(words).map(|tls| tls.modes()).unwrap_err()
-        };
-        assert_eq!(tls("on", None), "invalid sslmode value: \"on\"");
-        assert!(tls("verify-full", Some("/no/such/file")).contains("/no/such/file"));
+        let tls = |text: &str| Tls::new(&Words::taken_from(text).unwrap().1).map(|tls| tls.modes()).unwrap_err();
+        assert_eq!(tls("sslmode=on"), "invalid sslmode value: \"on\"");
+        assert!(tls("sslmode=verify-full sslrootcert=/no/such/file").contains("/no/such/file"));
     }
 }

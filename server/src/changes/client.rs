@@ -29,11 +29,15 @@ fn gateway(connection: &str) -> Result<Gateway> {
     // The parser's message may quote a part of the password.
     let invalid = |_| SqlError::new(SqlState::SYNTAX_ERROR, "invalid connection string, or a file that it names cannot be read");
     let gateway: Gateway = connection.parse().map_err(invalid)?;
-    let config = gateway.config();
+    check_guards(gateway.config()).map(|()| gateway)
+}
+
+/// Refuses the guards that only the driver enforces.
+fn check_guards(config: &Config) -> Result<()> {
     if config.get_channel_binding() == config::ChannelBinding::Require || config.get_target_session_attrs() != TargetSessionAttrs::Any {
         return Err(SqlError::unsupported("channel_binding or target_session_attrs in a replication connection"));
     }
-    Ok(gateway)
+    Ok(())
 }
 
 #[async_trait]
@@ -82,6 +86,7 @@ fn data_row(mut body: Bytes) -> Option<TextRow> {
 impl ReplicationClient {
     /// Tries each host in turn. The error is that of the first.
     pub(crate) async fn connect(gateway: &Gateway, application: &str) -> Result<Self> {
+        check_guards(gateway.config())?;
         let mut first = None;
         for route in gateway.routes() {
             let outcome = tokio::time::timeout(route.timeout, Self::log_in(&route, gateway.config(), application)).await;
