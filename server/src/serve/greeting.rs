@@ -13,7 +13,11 @@ pub(super) fn serving(options: &ServeOptions) -> String {
     let data = absolute(&flags.store.data_dir).unwrap_or_else(|_| flags.store.data_dir.clone());
     let certified = certs.map(cert::hosts_of_node).unwrap_or_default();
     let login = match certs {
-        Some(dir) if !dir.join("client.root.crt").exists() && flags.security.root_password_file.is_none() => {
+        Some(dir)
+            if !dir.join("client.root.crt").exists()
+                && flags.security.root_password_file.is_none()
+                && flags.security.hba_file.is_none() =>
+        {
             "root logs in with its certificate (`meridian cert create-client root`): add sslcert and sslkey to that URL\n"
         }
         _ => "",
