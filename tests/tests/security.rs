@@ -2,8 +2,14 @@
 //!
 //! `scripts/verify rotation` runs the last one longer: `MERIDIAN_ROTATIONS` rounds.
 
+#[path = "security/container.rs"]
+mod container;
+#[path = "security/guards.rs"]
+mod guards;
 #[path = "security/logs.rs"]
 mod logs;
+#[path = "security/settings.rs"]
+mod settings;
 #[path = "security/tokens.rs"]
 mod tokens;
 
@@ -175,18 +181,50 @@ fn pages(node: &Secured, server: &Server) -> Result<()> {
     let certificates = node.dir.join("certs");
     let (certificate, key) = (certificates.join("client.root.crt"), certificates.join("client.root.key"));
     let shown = ["--cert", certificate.to_str().context("UTF-8")?, "--key", key.to_str().context("UTF-8")?];
-    let cases: [(&[&str], &str); 5] = [
+    let as_boss = [&shown[..], &["-u", "boss:"]].concat();
+    let cases: [(&[&str], &str); 6] = [
         (&[], "401"),
         (&["-u", "root:wrong"], "401"),
         (&["-u", "eve:eve-geheim"], "403"),
         (&["-u", "root:first-geheim"], "200"),
-        (&shown, "200"),
+        // The rules ask root for its password, and map its certificate to another role.
+        (&shown, "401"),
+        (&as_boss, "200"),
     ];
     for (arguments, status) in cases {
         let answered = node.page(arguments)?;
         ensure!(answered == status, "{arguments:?}: {answered}, not {status}");
     }
     Ok(())
+}
+
+#[test]
+fn the_http_port_of_an_insecure_node_obeys_its_login_rules() -> Result<()> {
+    let scratch = Scratch::new("http-rules")?;
+    let rules = scratch.path().join("pg_hba.conf");
+    std::fs::write(&rules, "host all root all trust\nhost postgres ann all scram-sha-256\nhost all all all reject\n")?;
+    let server = Server::start_ready(ServerOptions::single(scratch.path(), port(546)).flag("--hba-file", &rules.display().to_string()))?;
+    let roles = "CREATE ROLE ann SUPERUSER LOGIN PASSWORD 'pw'; CREATE ROLE eve SUPERUSER LOGIN PASSWORD 'pw'";
+    meridian(&["sql", "--url", &server.url(), "-c", roles])?;
+    let request = |path: &str, arguments: &[&str]| -> Result<(String, String)> {
+        let url = format!("http://127.0.0.1:{}/{path}", server.http_port());
+        let output = Command::new("curl").args(["-s", "--noproxy", "*", "-w", "\n%{http_code}", &url]).args(arguments).output()?;
+        let (body, status) = std::str::from_utf8(&output.stdout)?.rsplit_once('\n').context("no status")?;
+        Ok((status.to_owned(), body.to_owned()))
+    };
+    let log_in = |login: &str| request("console/api/login", &["-H", "X-Meridian-Session: none", "-d", "{}", "-u", login]);
+    assert_eq!(request("debug/check-replicas", &[])?.0, "401");
+    for (login, status) in [("root:", "200"), ("ann:pw", "200"), ("ann:", "401"), ("eve:pw", "401"), ("eve:", "401")] {
+        assert_eq!([request("debug/check-replicas", &["-u", login])?.0, log_in(login)?.0], [status, status], "{login}");
+    }
+
+    let session: serde_json::Value = serde_json::from_str(&log_in("ann:pw")?.1)?;
+    let header = format!("X-Meridian-Session: {}", session["token"].as_str().context("no token")?);
+    let overview = || request("console/api/overview", &["-H", &header]).map(|(status, _)| status);
+    assert_eq!(overview()?, "200");
+    std::fs::write(&rules, "host all root all trust\n")?;
+    hang_up(server.pid())?;
+    wait_until("the open session obeys the new rules", SOON, || overview().is_ok_and(|status| status == "403")).map(drop)
 }
 
 /// Passwords in every form, and then a look at all places where statements are kept.

@@ -3,6 +3,7 @@
 //! ```text
 //!   fields     files of rules, cut into lines and fields
 //!   rules      pg_hba.conf: which method is asked of whom
+//!   http       the rules on the HTTP port
 //!   jwt        signed tokens in place of passwords
 //!   maps       pg_ident.conf: which users a certificate's name may be
 //!   throttle   delays logins after failures
@@ -12,6 +13,7 @@
 //! `--insecure` takes everybody. With one, the first rule that concerns a client decides, as in PostgreSQL.
 
 mod fields;
+mod http;
 pub mod jwt;
 mod maps;
 pub mod rules;
@@ -28,9 +30,11 @@ use meridian_sql::catalog::predefined;
 use meridian_sql::error::{SqlError, SqlState};
 use meridian_sql::rights::Members;
 use meridian_sql::session::Database;
+use meridian_sql::session::login::Login;
 use meridian_sql::system_catalog::login_rules::{LoginRule, LoginRuleSource, UserMapping};
 use parking_lot::RwLock;
 
+pub(crate) use self::http::Credential;
 use crate::http::Metric;
 use jwt::TokenVerifier;
 use maps::Mapping;
@@ -43,6 +47,27 @@ pub(crate) fn is_monitor(database: &Database, user: &str) -> bool {
     let catalog = database.catalog.latest();
     let members = Members { catalog: &catalog, database: 0 };
     catalog.role_named(user).is_some_and(|role| members.has_privileges_of(role.id, predefined::MONITOR))
+}
+
+/// A role that a token is offered for.
+#[derive(Debug)]
+pub struct TokenRole<'a> {
+    /// Its name.
+    pub user: &'a str,
+    /// Its own name, and the roles that it is a member of.
+    pub roles: BTreeSet<String>,
+    /// It is a superuser, or can become one with `SET ROLE`.
+    pub is_privileged: bool,
+}
+
+impl<'a> TokenRole<'a> {
+    /// `login` is `None` if there is no such role.
+    pub(crate) fn new(database: &Database, user: &'a str, login: Option<&Login>) -> Self {
+        let (catalog, roles) = (database.catalog.latest(), login.map(|login| login.roles.clone()).unwrap_or_default());
+        let is_superuser = |name: &String| catalog.role_named(name).is_some_and(|role| role.superuser);
+        let is_privileged = login.is_some_and(|login| login.superuser) || roles.iter().any(is_superuser);
+        TokenRole { user, roles, is_privileged }
+    }
 }
 
 /// The authentication that a client has to complete.
@@ -199,11 +224,15 @@ impl LoginPolicy {
         jwt::metrics(self.tokens.as_ref())
     }
 
-    /// Whether the holder of `token` may log in as `user`, who is a member of `roles`. The log says why not.
-    pub async fn accepts_token(&self, token: &str, user: &str, roles: &BTreeSet<String>) -> bool {
-        let identities = self.identities(token).await;
+    /// Whether the holder of `token` may log in as `role`. The log says why not.
+    pub async fn accepts_token(&self, token: &str, role: &TokenRole<'_>) -> bool {
+        let (identities, user) = (self.identities(token).await, role.user);
         let (known, map) = (self.now.read().clone(), self.tokens.as_ref().and_then(|tokens| tokens.map.as_deref()));
-        let is_user = |identity: &String| map.map_or(identity == user, |map| maps::allow(&known.maps, map, identity, user, roles));
+        if map.is_none() && role.is_privileged {
+            tracing::info!(user, "a token is refused: a superuser or a member of one needs --jwt-map");
+            return false;
+        }
+        let is_user = |identity: &String| map.map_or(identity == user, |map| maps::allow(&known.maps, map, identity, user, &role.roles));
         let accepted = identities.iter().any(is_user);
         if !accepted && !identities.is_empty() {
             tracing::info!(?identities, "a token is refused: it is for another role");

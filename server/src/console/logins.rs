@@ -16,7 +16,7 @@ use rand::Rng;
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
-use crate::auth::{RequiredAuth, is_monitor};
+use crate::auth::{Credential, is_monitor};
 
 /// A session ends this long after its login.
 const SESSION_LIFETIME: Duration = Duration::from_secs(12 * 3600);
@@ -30,37 +30,6 @@ const SESSIONS_MAX: usize = 4096;
 const ROLE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// How long reading one role may take.
 const ROLE_READ_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// What a viewer logged in with.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Credential {
-    /// An insecure node accepted the name alone.
-    None,
-    Certificate,
-    Password,
-    Token,
-}
-
-impl Credential {
-    /// The name of the method in the audit log.
-    pub fn method(self) -> &'static str {
-        match self {
-            Credential::None => "trust",
-            Credential::Certificate => "cert",
-            Credential::Password => "password",
-            Credential::Token => "jwt",
-        }
-    }
-
-    /// Whether this meets a login rule. The rule's own check has seen the certificate; on the HTTP port a token counts as a password.
-    pub fn satisfies(self, required: RequiredAuth) -> bool {
-        match required {
-            RequiredAuth::Trust | RequiredAuth::Certificate => true,
-            RequiredAuth::Password | RequiredAuth::Md5 => matches!(self, Credential::Password | Credential::Token),
-            RequiredAuth::Token => self == Credential::Token,
-        }
-    }
-}
 
 /// A logged-in role.
 #[derive(Clone, Debug)]

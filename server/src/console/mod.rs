@@ -35,7 +35,6 @@ mod sampler;
 mod shortfalls;
 mod sql;
 
-use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 
 use meridian_replication::transport::{Handler, Transport};
@@ -63,8 +62,6 @@ pub(crate) struct Config {
     pub audit: Option<Arc<AuditLog>>,
     /// The node runs with `--insecure`.
     pub insecure: bool,
-    /// The IP address that the HTTP port listens on.
-    pub listen_ip: IpAddr,
     /// The node's configured addresses, as `host:port`. An insecure node answers to these host names.
     pub own_addresses: Vec<String>,
 }
@@ -98,7 +95,7 @@ impl Console {
         let running = self.running.get_or_init(|| {
             let monitor = Monitor::start(node.clone(), self.config.status.clone(), transport);
             node.tasks.spawn(self.logins.clone().follow_roles(node.database.clone()));
-            let sql = SqlRunner::new(node.database.clone(), listener.clone(), self.config.policy.clone(), self.config.listen_ip);
+            let sql = SqlRunner::new(node.database.clone(), listener.clone(), self.config.policy.clone());
             Running { node: node.clone(), monitor, sql }
         });
         running.monitor.clone()

@@ -18,7 +18,6 @@ use axum::routing::{get, post};
 use bytes::Bytes;
 use meridian_replication::api::Directory;
 use meridian_replication::registry;
-use meridian_replication::transport::certificate::CLIENT;
 use meridian_sql::error::{SqlError, SqlState};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -31,7 +30,7 @@ use super::overview::Overview;
 use super::queries::Query;
 use super::{Config, Console, PATH, Running, assets, problems, sql};
 use crate::audit::Attempt;
-use crate::http::login::{self, Claim, Refusal};
+use crate::http::login::{Claim, REJECTED, Refusal};
 use crate::http::port::Caller;
 
 /// The largest request body.
@@ -76,6 +75,7 @@ impl From<Refusal> for ApiError {
         match refusal {
             Refusal::NotNow => error(StatusCode::SERVICE_UNAVAILABLE, "this node cannot check logins now: its catalog is unavailable"),
             Refusal::Wrong | Refusal::NotAllowed => error(StatusCode::UNAUTHORIZED, "wrong role name or password"),
+            Refusal::Rejected => error(StatusCode::UNAUTHORIZED, REJECTED),
         }
     }
 }
@@ -111,12 +111,20 @@ impl Console {
         self.logins.find(token(headers)).ok_or_else(|| error(StatusCode::UNAUTHORIZED, "log in first"))
     }
 
-    /// The running node, if the request comes from a role that may monitor it.
-    fn for_monitor(&self, headers: &HeaderMap) -> Result<&Running, ApiError> {
-        if !self.viewer(headers)?.may_monitor() {
+    /// The running node, if the request comes from a role that may monitor it, and the login rules admit that role from this address.
+    fn for_monitor(&self, headers: &HeaderMap, caller: &Caller) -> Result<&Running, ApiError> {
+        let (viewer, policy) = (self.viewer(headers)?, &self.config.policy);
+        if !viewer.may_monitor() {
             return Err(error(StatusCode::FORBIDDEN, "node health is for superusers and members of pg_monitor"));
         }
-        self.running()
+        let running = self.running()?;
+        if let Some(role) = viewer.role.as_ref().filter(|_| policy.has_rules()) {
+            let methods = policy.http_methods(&running.node.database, &viewer.user, &role.roles, caller, viewer.certificate.as_ref());
+            if !methods.into_iter().any(|method| viewer.credential.satisfies(method)) {
+                return Err(error(StatusCode::FORBIDDEN, REJECTED));
+            }
+        }
+        Ok(running)
     }
 }
 
@@ -146,7 +154,7 @@ async fn log_in(
     let (request, running) = (parse::<LoginRequest>(&body)?, console.running()?);
     let claim = match request.user {
         Some(user) => Claim::Password { user, password: request.password },
-        None => implicit_claim(&caller, &headers).ok_or(Refusal::Wrong)?,
+        None => Claim::of_request(&caller, &headers).ok_or(Refusal::Wrong)?,
     };
     let viewer = authenticate(&console.config, &running.node.database, &caller, claim).await?;
     let (user, method) = (viewer.user.clone(), viewer.credential.method());
@@ -156,12 +164,6 @@ async fn log_in(
         audit.login(&attempt, Ok((method, 0))).await;
     }
     Ok(respond(&json!({"token": token})))
-}
-
-fn implicit_claim(caller: &Caller, headers: &HeaderMap) -> Option<Claim> {
-    let certificate = caller.certificate.as_ref().filter(|certificate| certificate.is_for(CLIENT));
-    let certified = certificate.and_then(|certificate| certificate.common_name.clone());
-    certified.map(|user| Claim::Certificate { user }).or_else(|| login::password_claim(headers))
 }
 
 async fn log_out(State(console): State<Arc<Console>>, headers: HeaderMap) -> Response {
@@ -189,29 +191,29 @@ async fn query(
     Ok(respond(&json!(rows)))
 }
 
-async fn overview(State(console): State<Arc<Console>>, headers: HeaderMap) -> ApiResult {
-    let running = console.for_monitor(&headers)?;
+async fn overview(State(console): State<Arc<Console>>, ConnectInfo(caller): ConnectInfo<Caller>, headers: HeaderMap) -> ApiResult {
+    let running = console.for_monitor(&headers, &caller)?;
     running.monitor.gather().await;
     let overview = Overview::of(&running.node, &running.monitor);
     Ok(respond(&json!({"problems": problems::find(&overview), "cluster": overview})))
 }
 
-async fn history(State(console): State<Arc<Console>>, headers: HeaderMap) -> ApiResult {
-    let monitor = &console.for_monitor(&headers)?.monitor;
+async fn history(State(console): State<Arc<Console>>, ConnectInfo(caller): ConnectInfo<Caller>, headers: HeaderMap) -> ApiResult {
+    let monitor = &console.for_monitor(&headers, &caller)?.monitor;
     monitor.gather().await;
     Ok(respond(&json!({"now": monitor.now(), "points": monitor.history()})))
 }
 
 /// What `meridian node survival` prints.
-async fn survival(State(console): State<Arc<Console>>, headers: HeaderMap) -> ApiResult {
-    let node = &console.for_monitor(&headers)?.node;
+async fn survival(State(console): State<Arc<Console>>, ConnectInfo(caller): ConnectInfo<Caller>, headers: HeaderMap) -> ApiResult {
+    let node = &console.for_monitor(&headers, &caller)?.node;
     let findings = crate::survival::report(&node.database, &node.registry).await;
     Ok(respond(&json!({"findings": findings.map_err(|cause| error(StatusCode::SERVICE_UNAVAILABLE, format!("{cause:#}")))?})))
 }
 
 /// What `meridian upgrade status` prints.
-async fn upgrade(State(console): State<Arc<Console>>, headers: HeaderMap) -> ApiResult {
-    let Running { node, monitor, .. } = console.for_monitor(&headers)?;
+async fn upgrade(State(console): State<Arc<Console>>, ConnectInfo(caller): ConnectInfo<Caller>, headers: HeaderMap) -> ApiResult {
+    let Running { node, monitor, .. } = console.for_monitor(&headers, &caller)?;
     let address = node.registry.nodes().into_iter().find(|info| info.id == node.id()).map(|info| info.rpc_address).unwrap_or_default();
     let status = registry::upgrade(monitor.transport(), &address, false, vec![]).await;
     let status = status.map_err(|cause| error(StatusCode::SERVICE_UNAVAILABLE, cause.to_string()))?;

@@ -1,6 +1,6 @@
 //! Runs a console query in a short, read-only session of the logged-in role, and returns its rows as JSON.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -40,16 +40,15 @@ pub(super) struct SqlRunner {
     database: Arc<Database>,
     listener: Arc<SqlListener>,
     policy: Arc<LoginPolicy>,
-    listen_ip: IpAddr,
     /// Separate, so that ordinary roles cannot keep an operator waiting.
     monitor_permits: Arc<Semaphore>,
     other_permits: Arc<Semaphore>,
 }
 
 impl SqlRunner {
-    pub fn new(database: Arc<Database>, listener: Arc<SqlListener>, policy: Arc<LoginPolicy>, listen_ip: IpAddr) -> Self {
+    pub fn new(database: Arc<Database>, listener: Arc<SqlListener>, policy: Arc<LoginPolicy>) -> Self {
         let permits = || Arc::new(Semaphore::new(CONCURRENT_QUERIES_MAX));
-        SqlRunner { database, listener, policy, listen_ip, monitor_permits: permits(), other_permits: permits() }
+        SqlRunner { database, listener, policy, monitor_permits: permits(), other_permits: permits() }
     }
 
     /// Runs `sql` in `database`, or in the first database that the role may connect to.
@@ -98,7 +97,7 @@ impl SqlRunner {
             return Ok(());
         }
         let roles = &viewer.role.as_ref().ok_or_else(unavailable)?.roles;
-        let (from, to, encrypted) = (caller.from.ip(), self.listen_ip, caller.encrypted);
+        let (from, to, encrypted) = (caller.from.ip(), caller.to, caller.encrypted);
         let attempt = LoginAttempt { user: &viewer.user, database, from, to, encrypted, roles };
         let required = self.policy.required_auth(&attempt, viewer.certificate.clone().map(Ok).as_ref())?;
         if !viewer.credential.satisfies(required) {

@@ -1,5 +1,5 @@
 //! Who may see pages that show data, statements or keys: superusers and members of `pg_monitor`. They come under TLS, with a client certificate or with user and password
-//! (basic authentication). A node's own certificate opens them as well: it opens everything.
+//! (basic authentication), and the login rules apply. A node's own certificate opens them as well: it opens everything.
 
 use std::sync::Arc;
 
@@ -22,6 +22,22 @@ pub enum Claim {
     Password { user: String, password: String },
 }
 
+impl Claim {
+    /// The user of the `Authorization` header, or else that of the client certificate.
+    pub(crate) fn of_request(caller: &Caller, headers: &HeaderMap) -> Option<Claim> {
+        let certificate = caller.certificate.as_ref().filter(|certificate| certificate.is_for(CLIENT));
+        password_claim(headers).or_else(|| Some(Claim::Certificate { user: certificate?.common_name.clone()? }))
+    }
+
+    pub(crate) fn user(&self) -> &str {
+        let (Claim::Certificate { user } | Claim::Password { user, .. }) = self;
+        user
+    }
+}
+
+/// The message of [`Refusal::Rejected`].
+pub(crate) const REJECTED: &str = "the login rules do not admit this role from this address with this kind of credential";
+
 /// Why somebody is not let in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
@@ -29,14 +45,18 @@ pub enum Refusal {
     NotNow,
     /// Wrong password, or no such user.
     Wrong,
+    /// The login rules do not admit the request.
+    Rejected,
     /// He is who he says, and has not the right.
     NotAllowed,
 }
 
 /// Decides about claims.
 pub trait Judge: Send + Sync + 'static {
-    /// Whether the sender of this claim may see everything. `from`: the sender's address.
-    fn judge(&self, claim: Claim, from: std::net::IpAddr) -> BoxFuture<'_, Result<(), Refusal>>;
+    /// Whether the sender of this claim may see everything.
+    fn judge<'a>(&'a self, claim: &'a Claim, caller: &'a Caller) -> BoxFuture<'a, Result<(), Refusal>>;
+    /// False on an insecure node, which has no certificates.
+    fn needs_tls(&self) -> bool;
 }
 
 /// Lets requests through to the pages behind it if their sender may see them.
@@ -47,33 +67,33 @@ pub async fn guard(
     next: Next,
 ) -> Response {
     let text = |status: StatusCode, text: &'static str| (status, text).into_response();
-    if !caller.encrypted {
+    if judge.needs_tls() && !caller.encrypted {
         return text(StatusCode::FORBIDDEN, "this page is for administrators, and wants TLS: ask for it with https://\n");
     }
-    let claim = match &caller.certificate {
-        Some(certificate) if certificate.is_for(NODE) => return next.run(request).await,
-        Some(certificate) if certificate.is_for(CLIENT) => {
-            certificate.common_name.clone().map(|user| Claim::Certificate { user }).or_else(|| password_claim(request.headers()))
-        }
-        _ => password_claim(request.headers()),
-    };
-    let outcome = match claim {
-        Some(claim) => judge.judge(claim, caller.from.ip()).await,
+    if caller.certificate.as_ref().is_some_and(|certificate| certificate.is_for(NODE)) {
+        return next.run(request).await;
+    }
+    let claim = Claim::of_request(&caller, request.headers());
+    let outcome = match &claim {
+        Some(claim) => judge.judge(claim, &caller).await,
         None => Err(Refusal::Wrong),
     };
     match outcome {
         Ok(()) => next.run(request).await,
         Err(Refusal::NotNow) => text(StatusCode::SERVICE_UNAVAILABLE, "nobody can log in yet\n"),
         Err(Refusal::NotAllowed) => text(StatusCode::FORBIDDEN, "this page is for superusers and members of pg_monitor\n"),
-        Err(Refusal::Wrong) => {
-            let asks = [(header::WWW_AUTHENTICATE, "Basic realm=\"meridian\", charset=\"UTF-8\"")];
-            (StatusCode::UNAUTHORIZED, asks, "log in as a superuser or a member of pg_monitor\n").into_response()
-        }
+        Err(Refusal::Wrong) => ask_for_login("log in as a superuser or a member of pg_monitor"),
+        Err(Refusal::Rejected) => ask_for_login(REJECTED),
     }
 }
 
+fn ask_for_login(reason: &str) -> Response {
+    let asks = [(header::WWW_AUTHENTICATE, "Basic realm=\"meridian\", charset=\"UTF-8\"")];
+    (StatusCode::UNAUTHORIZED, asks, format!("{reason}\n")).into_response()
+}
+
 /// `Authorization: Basic …`
-pub(crate) fn password_claim(headers: &HeaderMap) -> Option<Claim> {
+fn password_claim(headers: &HeaderMap) -> Option<Claim> {
     let value = headers.get(header::AUTHORIZATION)?.to_str().ok()?;
     let (scheme, encoded) = value.split_once(' ')?;
     if !scheme.eq_ignore_ascii_case("basic") {

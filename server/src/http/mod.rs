@@ -133,7 +133,7 @@ pub struct HistogramMetric {
 
 /// For whom the pages are.
 pub enum Open {
-    /// Everybody: the node runs with `--insecure`.
+    /// Everybody: the node runs with `--insecure`, and has no login rules.
     Everything,
     /// Health and metrics for everybody, the rest for administrators.
     HealthAndMetrics(Arc<dyn Judge>),

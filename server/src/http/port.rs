@@ -2,7 +2,7 @@
 //! balancers and scrapers that know nothing of certificates go on.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -34,6 +34,8 @@ impl<T: AsyncRead + AsyncWrite + Unpin + Send> Wire for T {}
 pub struct Caller {
     /// Where he is.
     pub from: SocketAddr,
+    /// The node's address that it has connected to.
+    pub to: IpAddr,
     /// Under TLS.
     pub encrypted: bool,
     /// The certificate that he has shown, if it is worth something.
@@ -85,7 +87,7 @@ async fn accept(listener: TcpListener, keys: Option<Arc<Keys>>, ready: mpsc::Sen
 }
 
 async fn connect(socket: TcpStream, from: SocketAddr, keys: Option<Arc<Keys>>) -> io::Result<(Box<dyn Wire>, Caller)> {
-    let plain = Caller { from, encrypted: false, certificate: None };
+    let plain = Caller { from, to: socket.local_addr()?.ip(), encrypted: false, certificate: None };
     let Some(keys) = keys else { return Ok((Box::new(socket), plain)) };
     let mut first = [0];
     if socket.peek(&mut first).await? == 0 {
@@ -113,7 +115,7 @@ impl Listener for Port {
     }
 
     fn local_addr(&self) -> io::Result<Caller> {
-        Ok(Caller { from: self.address, encrypted: false, certificate: None })
+        Ok(Caller { from: self.address, to: self.address.ip(), encrypted: false, certificate: None })
     }
 }
 

@@ -149,7 +149,6 @@ pub(crate) async fn run_with(node: NodeOptions, peers: Option<PeerOptions>) -> R
     let (engine, block_cache) = store::open(&flags.store, &memory, &keys, files.store, has_peers)?;
     let is_encrypted = keys.current().is_some();
     if is_encrypted {
-        meridian_storage::encryption::encrypt_temporary_files();
         tasks.spawn(encryption.follow(keys, keys_hangup));
     }
     let clock = time::start(source, single, &*engine)?;
@@ -174,12 +173,12 @@ pub(crate) async fn run_with(node: NodeOptions, peers: Option<PeerOptions>) -> R
         faults: crate::faults::Faults { transport: transport.clone(), skew_nanos, bound },
     });
     let administrators = || Arc::new(Administrators { status: status.clone(), security: security.clone() });
-    let open = match (&security.keys, flags.security.http_login) {
-        (None, _) => Open::Everything,
-        (Some(_), false) => Open::HealthAndMetrics(administrators()),
-        (Some(_), true) => Open::Nothing(administrators()),
+    let open = match (security.door.asks(), flags.security.http_login) {
+        (false, _) => Open::Everything,
+        (true, false) => Open::HealthAndMetrics(administrators()),
+        (true, true) => Open::Nothing(administrators()),
     };
-    let console = console::open(&options, administrators(), web.local_addr()?.ip());
+    let console = console::open(&options, administrators());
     let web = http::port::Port::new(web, security.keys.clone())?;
     let web_server = tokio::spawn(http::serve_with(web, status.clone(), open, console.router(), stopping));
     tasks.spawn(security.clone().follow(transport.clone(), hangup));

@@ -1,7 +1,5 @@
 //! The exchanges of authentication: SCRAM-SHA-256 and MD5 as PostgreSQL does them, and tokens.
 
-use std::collections::BTreeSet;
-
 use bytes::Bytes;
 use meridian_sql::catalog::login_secret::LoginSecret;
 use meridian_sql::ddl::{SCRAM_ITERATIONS, md5_answer};
@@ -14,7 +12,7 @@ use super::backend;
 use super::frontend::{Body, Frontend, decode, violation};
 use super::io::ClientIo;
 use super::login_slots::LoginSlot;
-use crate::auth::LoginPolicy;
+use crate::auth::{LoginPolicy, TokenRole};
 
 /// SASL messages may be as long as PostgreSQL allows.
 const MAX_AUTH_BYTES: usize = 65_535;
@@ -71,16 +69,16 @@ pub async fn by_md5(io: &mut ClientIo, place: &LoginSlot, user: &str, hash: &str
     Err(SqlError::new(SqlState::INVALID_PASSWORD, format!("password authentication failed for user \"{user}\"")))
 }
 
-/// Asks for a password in clear, which must be a token for `user`, who is a member of `roles`.
-pub async fn by_token(io: &mut ClientIo, place: &LoginSlot, policy: &LoginPolicy, user: &str, roles: &BTreeSet<String>) -> Result<()> {
+/// Asks for a password in clear, which must be a token for `role`.
+pub async fn by_token(io: &mut ClientIo, place: &LoginSlot, policy: &LoginPolicy, role: &TokenRole<'_>) -> Result<()> {
     io.set_max_message_bytes(MAX_AUTH_BYTES);
     backend::put(&mut io.output, &Authentication::CleartextPassword);
     io.flush().await?;
     let token = Body { bytes: password_message(io, place).await?, encoding: Encoding::UTF8 }.string()?;
-    if place.serve(policy.accepts_token(&token, user, roles)).await {
+    if place.serve(policy.accepts_token(&token, role)).await {
         return Ok(());
     }
-    Err(SqlError::new(SqlState::INVALID_PASSWORD, format!("token authentication failed for user \"{user}\"")))
+    Err(SqlError::new(SqlState::INVALID_PASSWORD, format!("token authentication failed for user \"{}\"", role.user)))
 }
 
 async fn password_message(io: &mut ClientIo, place: &LoginSlot) -> Result<Bytes> {

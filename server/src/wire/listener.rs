@@ -31,7 +31,7 @@ use super::socket::Stream;
 use super::{authentication, backend, socket_watchdog, startup};
 use crate::audit::{Attempt, AuditLog};
 use crate::auth::rules::LoginAttempt;
-use crate::auth::{LoginPolicy, RequiredAuth};
+use crate::auth::{LoginPolicy, RequiredAuth, TokenRole};
 use crate::backup::service::BackupService;
 use crate::tls::{Keys, Material};
 
@@ -332,7 +332,10 @@ impl SqlListener {
             let hash = verifier.filter(|hash| required == RequiredAuth::Md5 && hash.starts_with("md5"));
             let salt = rand::rng().random();
             let outcome = match hash {
-                _ if required == RequiredAuth::Token => authentication::by_token(io, place, door, user, roles).await,
+                _ if required == RequiredAuth::Token => {
+                    let role = TokenRole::new(&self.database, user, login.as_ref());
+                    authentication::by_token(io, place, door, &role).await
+                }
                 Some(hash) => authentication::by_md5(io, place, user, hash, salt).await,
                 None => authentication::authenticate(io, place, user, verifier, &secret).await,
             };

@@ -50,7 +50,7 @@ impl SecureNode {
         Ok(())
     }
 
-    /// Logs in with the client certificate of `user` alone, and returns the answer to a query.
+    /// Logs in with the client certificate of `user` alone, and returns the answer to a query, or the refusal of the login.
     fn query_by_certificate(&self, user: &str) -> Result<Value> {
         let post = |endpoint: &str, session: &str, body: &str| -> Result<Value> {
             let mut curl = Command::new("curl");
@@ -71,7 +71,8 @@ impl SecureNode {
             serde_json::from_slice(&output.stdout).with_context(|| format!("{output:?}"))
         };
         let login = post("login", "none", "{}")?;
-        post("query", login["token"].as_str().with_context(|| login.to_string())?, r#"{"query": "databases"}"#)
+        let Some(token) = login["token"].as_str() else { return Ok(login) };
+        post("query", token, r#"{"query": "databases"}"#)
     }
 }
 
@@ -108,16 +109,14 @@ fn a_role_sees_only_what_it_may_query() -> Result<()> {
     node.as_root("ALTER ROLE guest NOLOGIN")?;
     browser.wait_for(&["Password"])?;
     node.as_root("ALTER ROLE guest LOGIN; CREATE ROLE ann LOGIN PASSWORD 'her password'")?;
-    login_rules_apply_to_queries(&browser, &node)?;
+    login_rules_apply(&browser, &node)?;
     browser.ensure_no_errors()
 }
 
-fn login_rules_apply_to_queries(browser: &Browser, node: &SecureNode) -> Result<()> {
+fn login_rules_apply(browser: &Browser, node: &SecureNode) -> Result<()> {
     let (root, guest) = (node.query_by_certificate("root")?, node.query_by_certificate("guest")?);
-    ensure!(root["database"] == "defaultdb" && guest["code"] == "28000", "{root} {guest}");
-    log_in(browser, "ann", "her password", "Log out")?;
-    ensure!(status_of(browser, "query('databases')")? == 403, "a password met a rule that requires a token");
-    browser.click("Log out")?;
+    ensure!(root["database"] == "defaultdb" && guest["error"] == "wrong role name or password", "{root} {guest}");
+    log_in(browser, "ann", "her password", "the login rules do not admit this role")?;
     let claims = json!({"iss": "issuer", "aud": "meridian", "sub": "ann", "exp": jsonwebtoken::get_current_timestamp() + 600});
     log_in(browser, "ann", &jsonwebtoken::encode(&Header::new(Algorithm::ES256), &claims, &node.signing_key)?, "Log out")?;
     ensure!(status_of(browser, "query('databases')")? == 200);

@@ -29,7 +29,7 @@ fn a_token_logs_in_as_the_role_that_its_claim_maps_to() -> Result<()> {
         .flag("--jwt-keys", &file("keys.json"))
         .flag("--jwt-claim", "email")
         .flag("--jwt-map", "people");
-    let server = Server::start_ready(options)?;
+    let mut server = Server::start_ready(options)?;
     let node = Secured { dir: scratch.path().to_owned(), sql_port: port(688) };
     node.psql("root", "", &node.certificate(), "CREATE ROLE ann LOGIN PASSWORD 'her password' IN ROLE pg_monitor; CREATE ROLE bob LOGIN")?;
     let token = |email: &str, seconds_left: i64| {
@@ -48,10 +48,28 @@ fn a_token_logs_in_as_the_role_that_its_claim_maps_to() -> Result<()> {
         assert_eq!(node.page(&["-u", &format!("{user}:{password}")])?, status, "{user}");
     }
     node.psql("root", "", &node.certificate(), "CREATE ROLE cy LOGIN NOINHERIT PASSWORD 'right' IN ROLE pg_monitor")?;
-    assert_eq!(node.page(&["-u", "cy:right"])?, "403", "a member that does not inherit is no monitor");
+    let page = |user: &str, token: String| node.page(&["-u", &format!("{user}:{token}")]);
+    assert_eq!(page("cy", token("cy@example.com", 600)?)?, "403", "a member that does not inherit is no monitor");
+    assert_eq!(node.page(&["-u", "ann:her password"])?, "401", "the rules require a token");
+    node.psql("root", "", &node.certificate(), "CREATE ROLE boss LOGIN SUPERUSER; CREATE ROLE deputy LOGIN IN ROLE boss")?;
+    assert_eq!(node.psql("boss", &token("boss@example.com", 600)?, "", "SELECT current_user")?, "boss");
+    assert_eq!(page("root", token("root@example.com", 600)?)?, "401", "the rules require a certificate");
 
     let audit = std::fs::read_to_string(file("audit.json"))?;
     ensure!(audit.contains("\"method\":\"jwt\""), "{audit}");
     ensure!([audit, server.log()].iter().all(|log| !log.contains(&ann) && !log.contains("her password")), "a secret is in a log");
+
+    // Without the map, which is the last flag.
+    server.kill()?;
+    let flags = &mut server.options_mut().flags;
+    flags.truncate(flags.len() - 2);
+    server.restart()?;
+    server.wait_ready(super::SOON)?;
+    assert_eq!(node.psql("ann", &token("ann", 600)?, "", "SELECT current_user")?, "ann");
+    for user in ["boss", "deputy"] {
+        let said = node.psql(user, &token(user, 600)?, "", "SELECT 1")?;
+        ensure!(said.contains("token authentication failed"), "{user}: {said}");
+        assert_eq!(page(user, token(user, 600)?)?, "401", "{user}");
+    }
     Ok(())
 }

@@ -23,7 +23,8 @@ const LOGIN_TYPES: [&str; 3] = ["jwt", "at+jwt", "jose"];
 /// Flags of login by token.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct JwtFlags {
-    /// Accepts JSON Web Tokens with this `iss` claim: on the HTTP port, and for SQL where a rule in --hba-file has the method `jwt`.
+    /// Accepts JSON Web Tokens with this `iss` claim where a rule in --hba-file has the method `jwt`. Without that file, only the HTTP port
+    /// accepts them.
     #[arg(long, value_name = "ISSUER", requires_all = ["jwt_audience", "jwt_keys"])]
     pub jwt_issuer: Option<String>,
     /// Accepted values of the `aud` claim, comma-separated.
@@ -35,7 +36,8 @@ pub struct JwtFlags {
     /// Claim that holds the role, or a list of roles. The default is `sub`.
     #[arg(long, value_name = "CLAIM", requires = "jwt_issuer")]
     pub jwt_claim: Option<String>,
-    /// Map in --ident-file from values of that claim to roles. By default the value is the role name.
+    /// Map in --ident-file from values of that claim to roles. By default the value is the role name, which must not be a
+    /// superuser.
     #[arg(long, value_name = "MAP", requires_all = ["jwt_issuer", "ident_file"])]
     pub jwt_map: Option<String>,
 }
