@@ -58,7 +58,12 @@ fn rights_are_moved_or_named_and_differences_name_their_rows() -> Result<()> {
     migration.run(
         &[],
         true,
-        &["role app has CREATEROLE", "role hosted has REPLICATION", "the password of role app", "Meridian: GRANT root TO readers"],
+        &[
+            "role app has CREATEROLE",
+            "role hosted has REPLICATION",
+            "the password of role app",
+            "Meridian: role readers is a member of root",
+        ],
     )?;
     migration.assert_equal(
         "SELECT has_database_privilege('public', oid, 'CONNECT'), has_database_privilege('app', oid, 'CONNECT WITH GRANT OPTION'),
@@ -80,20 +85,90 @@ fn rights_are_moved_or_named_and_differences_name_their_rows() -> Result<()> {
         "(id)=(-1): only in Meridian",
         "(v)=(1): 2 times in PostgreSQL, and 3",
     ];
-    migration.run(&["--cut-over"], false, &rows)?;
+    let followed = ["followed in Meridian: GRANT TEMPORARY ON DATABASE", "followed in Meridian: REVOKE readers FROM app"];
+    migration.run(&["--cut-over"], false, &[&rows[..], &followed].concat())?;
     migration.run(&["--cut-over", "--accept-differences", "t"], false, &["PostgreSQL has no table t"])?;
     migration.run(&["--cut-over", "--accept-differences", "public.t"], false, &["accepted: public.t", "differs: public.bag"])?;
+    let accepted = ["--cut-over", "--accept-differences", "public.t", "--accept-differences", "public.bag"];
+    migration.run(&accepted, false, &["differs: public.computed"])?;
     migration.run(
-        &["--cut-over", "--accept-differences", "public.t", "--accept-differences", "public.bag"],
+        &[&accepted[..], &["--accept-differences", "public.computed"]].concat(),
         true,
         &[
-            "public.computed differs only in generated columns",
+            "public.computed has other values only in generated columns",
             "(id)=(5): differs in g",
-            "TEMPORARY for app only in PostgreSQL",
-            "role app is a member of readers only in Meridian",
+            "note: the database sets default_transaction_read_only (on) only in PostgreSQL",
         ],
     )?;
     assert_eq!(migration.source.ask("SELECT (SELECT count(*) FROM pg_replication_slots), (SELECT count(*) FROM pg_publication)")?, "0|0");
+    Ok(())
+}
+
+#[test]
+fn settings_and_roles_are_moved_and_compared_in_both_directions() -> Result<()> {
+    let migration = Migration::new(
+        &format!(
+            "CREATE ROLE staff; CREATE ROLE leaver LOGIN IN ROLE staff; CREATE ROLE app LOGIN IN ROLE staff; CREATE ROLE gone LOGIN IN ROLE staff;
+            CREATE ROLE analyst LOGIN IN ROLE pg_read_all_data; CREATE ROLE stranger LOGIN;
+            ALTER ROLE analyst SET default_transaction_read_only = true; ALTER ROLE analyst SET statement_timeout = 5000;
+            ALTER ROLE app IN DATABASE {DATABASE} SET app.tenant = 'it''s'; ALTER ROLE app SET search_path = '$user', 'A, b', public;
+            ALTER DATABASE {DATABASE} SET timezone = 'Asia/Tokyo'; ALTER ROLE ALL SET intervalstyle = iso_8601"
+        ),
+        "CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1); GRANT SELECT ON t TO staff",
+    )?;
+    migration.source.run("ALTER SYSTEM SET bytea_output = escape")?;
+    migration.source.run("SELECT pg_reload_conf()")?;
+    migration.run(&[], true, &[])?;
+    assert_eq!(migration.target.ask("SELECT to_regrole('stranger'), to_regrole('gone')")?, "NULL|gone");
+
+    migration.source.run(&format!(
+        "REVOKE staff FROM leaver; DROP ROLE gone; CREATE ROLE writer LOGIN IN ROLE pg_write_all_data; ALTER ROLE app NOLOGIN;
+        ALTER DATABASE {DATABASE} SET timezone = 'Europe/Berlin'; ALTER ROLE analyst RESET statement_timeout"
+    ))?;
+    migration.target.run(&format!(
+        "CREATE ROLE intruder LOGIN IN ROLE staff; ALTER ROLE analyst BYPASSRLS;
+        ALTER DATABASE {DATABASE} SET default_transaction_isolation = 'read committed'"
+    ))?;
+    let stops = ["differs: role app has LOGIN only in Meridian", "differs: role intruder exists only in", "ALTER ROLE analyst NOBYPASSRLS"];
+    migration.run(&["--cut-over"], false, &stops)?;
+    migration.target.run("DROP ROLE intruder; ALTER ROLE analyst NOBYPASSRLS")?;
+    migration.run(&["--cut-over", "--accept-rights"], true, &["accepted: role app has LOGIN only in Meridian"])?;
+    migration.source.run("ALTER ROLE app LOGIN")?;
+
+    migration.assert_equal(
+        "SELECT pg_has_role('leaver', 'staff', 'MEMBER'), to_regrole('gone'), has_table_privilege('writer', 't', 'INSERT')",
+    )?;
+    let settings = "SELECT string_agg(current_setting(name, true), '|') FROM unnest('{timezone, intervalstyle, bytea_output, search_path, \
+        app.tenant, default_transaction_read_only, statement_timeout}'::text[]) name";
+    for role in ["app", "analyst"] {
+        let ask = |at: At| std::process::Command::new("psql").args(["-XAt", "-c", settings, &at.url().replace(USER, role)]).output();
+        let (there, here) = (String::from_utf8(ask(migration.source)?.stdout)?, String::from_utf8(ask(migration.target)?.stdout)?);
+        ensure!(there.starts_with("Europe/Berlin|iso_8601|escape|") && here == there, "{role}: {here} instead of {there}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_target_with_another_locale_is_refused() -> Result<()> {
+    let migration = Migration::new("", "SELECT")?;
+    migration.source.run("CREATE DATABASE sorted TEMPLATE template0 LOCALE_PROVIDER icu ICU_LOCALE 'en-US'")?;
+    migration.target.run("CREATE DATABASE sorted")?;
+    let [from, url] = [migration.source, migration.target].map(|at| format!("postgresql://{USER}@127.0.0.1:{}/sorted", at.0));
+    let check = |flags: &[&str]| {
+        let mut command = std::process::Command::new(meridian_tests::process::binary());
+        command
+            .args(["migrate", "--check", "--from", &from, "--url", &url, "--pg-dump"])
+            .arg(postgres_bin().join("pg_dump"))
+            .args(flags)
+            .output()
+    };
+    let refused = check(&[])?;
+    let said = String::from_utf8(refused.stdout)?;
+    let statement = said.lines().find_map(|line| line.split_once("drop it and run: ")).map(|(_, statement)| statement);
+    ensure!(!refused.status.success() && check(&["--accept-locale"])?.status.success(), "{said}");
+    migration.target.run("DROP DATABASE sorted WITH (FORCE)")?;
+    migration.target.run(statement.unwrap_or_default())?;
+    ensure!(check(&[])?.status.success(), "{said}");
     Ok(())
 }
 

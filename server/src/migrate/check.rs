@@ -4,10 +4,11 @@ use anyhow::Result;
 use meridian_client::gateway::explain;
 use meridian_sql::ddl::quote;
 
+use super::facts::Statement;
 use super::schema::{Schema, summary};
 use super::side::Side;
 use super::source_tables::{IS_OF_EXTENSION, source_tables};
-use super::{Migration, rights};
+use super::{Migration, locale};
 
 /// The relations of users, as `c`.
 const RELATIONS: &str =
@@ -20,13 +21,17 @@ const SOURCE_BLOCKERS: &str = "SELECT 'set wal_level = logical in PostgreSQL, an
     UNION ALL SELECT format('role %I needs CREATE on the database in PostgreSQL', current_user) \
         WHERE NOT has_database_privilege(current_database(), 'CREATE')";
 
+const REPLICATION_NOTES: &str = "SELECT format('the publication %I is not moved', pubname) FROM pg_publication WHERE pubname !~ '^meridian_migrate_' \
+    UNION ALL SELECT format('the subscription %I is not moved', subname) FROM pg_subscription JOIN pg_database d ON d.oid = subdbid \
+        WHERE datname = current_database()";
+
 #[derive(Default)]
 pub(super) struct Report {
     /// These must be fixed first.
     pub blockers: Vec<String>,
     /// `--skip-unsupported` leaves these behind.
     pub unsupported: Vec<String>,
-    notes: Vec<String>,
+    pub notes: Vec<String>,
 }
 
 impl Report {
@@ -69,19 +74,9 @@ pub(super) async fn report(migration: &Migration, schema: &mut Schema, mut repor
     report.unsupported.extend(source.column(&of_extensions).await?);
     report.unsupported.extend(source.column("SELECT count(*) || ' large objects' FROM pg_largeobject_metadata HAVING count(*) > 0").await?);
     report.unsupported.extend(try_schema(migration, schema).await?);
-    report.notes = notes(source, target).await?;
+    report.notes.extend(source.column(REPLICATION_NOTES).await?);
+    report.notes.extend(locale::note(source).await?);
     Ok(report)
-}
-
-async fn notes(source: &Side, target: &Side) -> Result<Vec<String>> {
-    let mut notes = rights::notes(source, target).await?;
-    let order = "SELECT datcollate FROM pg_database WHERE datname = current_database()";
-    let (there, here) = (source.column(order).await?.concat(), target.column(order).await?.concat());
-    let is_by_bytes = |locale: &str| locale == "POSIX" || locale == "C" || locale.starts_with("C.");
-    if there != here && !(is_by_bytes(&there) && is_by_bytes(&here)) {
-        notes.push(format!("text is ordered by the locale {there} in PostgreSQL, and by {here} in Meridian"));
-    }
-    Ok(notes)
 }
 
 /// Roles belong to the whole cluster, so those that the trial needs are dropped again with its database.
@@ -90,10 +85,10 @@ async fn try_schema(migration: &Migration, schema: &mut Schema) -> Result<Vec<St
     target.run(&format!("DROP DATABASE IF EXISTS {scratch} WITH (FORCE)")).await?;
     target.run(&format!("CREATE DATABASE {scratch} TEMPLATE template0")).await?;
     let (trial, mut failures) = (Side::connect(None, target.gateway.clone().in_database(&scratch)).await?, Vec::new());
-    for statements in [&mut schema.roles, &mut schema.statements] {
-        keep_working(&trial, statements, String::clone, &mut failures).await?;
-    }
-    keep_working(&trial, &mut schema.database, |statement| statement.for_database(&scratch), &mut failures).await?;
+    let in_scratch = |(_, statement): &(String, Statement)| statement.for_database(&scratch);
+    keep_working(&trial, &mut schema.before, in_scratch, &mut failures).await?;
+    keep_working(&trial, &mut schema.statements, String::clone, &mut failures).await?;
+    keep_working(&trial, &mut schema.after, in_scratch, &mut failures).await?;
     drop(trial);
     target.run(&format!("DROP DATABASE {scratch} WITH (FORCE)")).await?;
     for role in &schema.role_names {

@@ -87,14 +87,13 @@ impl Migration {
         let (mut different, mut stopping) = (0, 0);
         for (table, verdict) in tables.iter().zip(verdicts) {
             let (name, is_accepted) = (&table.name, accepted.contains(&table.name));
-            match &verdict {
+            let how = match &verdict {
                 Verdict::Equal => continue,
-                Verdict::Generated => println!("note: {name} differs only in generated columns, which Meridian computes itself"),
-                Verdict::Different(how) | Verdict::Unreadable(how) => {
-                    println!("{}: {name} {how}", if is_accepted { "accepted" } else { "differs" });
-                    (different, stopping) = (different + 1, stopping + usize::from(!is_accepted));
-                }
-            }
+                Verdict::Generated => "has other values only in generated columns, which Meridian computes itself",
+                Verdict::Different(how) | Verdict::Unreadable(how) => how.as_str(),
+            };
+            println!("{}: {name} {how}", if is_accepted { "accepted" } else { "differs" });
+            (different, stopping) = (different + 1, stopping + usize::from(!is_accepted));
             if !matches!(verdict, Verdict::Unreadable(_)) {
                 let columns = if matches!(verdict, Verdict::Generated) { table.columns() } else { table.stored.clone() };
                 self.differing_rows(table, &columns).await?.iter().for_each(|line| println!("  {line}"));

@@ -3,9 +3,9 @@
 use anyhow::{Result, bail};
 use meridian_sql::functions::quote_literal;
 
-use super::schema::Schema;
+use super::schema::{dump, finish};
 use super::source_tables::IS_OF_EXTENSION;
-use super::{MigrateOptions, Migration, rights};
+use super::{MigrateOptions, Migration, locale};
 
 const SEQUENCES: &str = "SELECT oid::regclass FROM pg_class c WHERE relkind = 'S' AND relpersistence <> 't'";
 const SEQUENCES_AT_ONCE: usize = 200;
@@ -13,11 +13,20 @@ const SEQUENCES_AT_ONCE: usize = 200;
 const MATERIALIZED_VIEWS: &str = "SELECT oid::regclass FROM pg_class WHERE relkind = 'm' AND relispopulated ORDER BY oid";
 
 impl Migration {
-    /// Returns whether the sides were equal. If not, nothing has changed, and the subscription goes on.
+    /// Returns whether the sides were equal. If not, the subscription goes on.
     pub(super) async fn cut_over(&self, options: &MigrateOptions) -> Result<bool> {
-        let schema = Schema::read(&self.source, &self.target, &self.pg_dump).await?;
-        let state = self.state().await?;
-        if self.report_changed_definitions(&state, &schema.statements).await && !options.accept_schema_changes {
+        let (statements, state) = (dump(&self.source, &self.pg_dump, &[]).await?, self.state().await?);
+        if let Some(mismatch) =
+            locale::mismatch(&self.source, &self.target).await?.filter(|_| !state.accepts_locale && !options.accept_locale)
+        {
+            println!("differs: {mismatch}");
+            return Ok(false);
+        }
+        // Before the long comparison of the rows, and again after it.
+        if self.follow_rights(options).await?.is_none() {
+            return Ok(false);
+        }
+        if self.report_changed_definitions(&state, &statements).await && !options.accept_schema_changes {
             println!(
                 "Definitions in PostgreSQL have changed since the migration began. Make the same changes in Meridian, and add --accept-schema-changes."
             );
@@ -34,9 +43,10 @@ impl Migration {
             println!("{differences} tables differ, so the migration is not finished. Repair them, or add --accept-differences TABLE.");
             return Ok(false);
         }
-        rights::differences(&self.source, &self.target, state.roles).await?.iter().for_each(|difference| println!("note: {difference}"));
+        let Some(notes) = self.follow_rights(options).await? else { return Ok(false) };
+        notes.iter().for_each(|note| println!("{note}"));
         self.set_sequences().await?;
-        schema.finish(&self.target, options.skip_unsupported).await?;
+        finish(&self.target, &statements, options.skip_unsupported).await?;
         self.refresh_views().await?;
         self.target.run("ANALYZE").await?;
         self.clean_up().await?;

@@ -16,8 +16,13 @@ fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
+/// A short hash.
+pub(super) fn digest(text: &str) -> String {
+    hex(&Sha256::digest(text)[..8])
+}
+
 fn hash(statement: &str) -> String {
-    hex(&Sha256::digest(without_comments(statement))[..8])
+    digest(without_comments(statement))
 }
 
 pub(super) fn hashes(statements: &[String]) -> BTreeSet<String> {

@@ -2,11 +2,12 @@
 //!
 //! ```text
 //!   check           what cannot be moved                   schema        definitions, by pg_dump
-//!   rights          roles, and rights on the database      definitions   finds what has changed in the source's schema
+//!   rights          moves and compares the facts           definitions   finds what has changed in the source's schema
 //!   source_tables   the tables, and their obstacles        tables        publishes them, and follows those that come and go
 //!   follow          the subscription's progress            compare       finds the rows that differ
 //!   table_changes   drops, renames and moves of tables     cut_over      the last step
 //!   state           what runs remember                     side          a connection
+//!   facts           roles, rights and stored settings      locale        compares the locales
 //! ```
 //! The schema commits together with the subscription, and each later step looks at what exists. So the command can be interrupted and run again at
 //! any point.
@@ -15,7 +16,9 @@ mod check;
 mod compare;
 mod cut_over;
 mod definitions;
+mod facts;
 mod follow;
+mod locale;
 mod rights;
 mod schema;
 mod side;
@@ -30,6 +33,7 @@ use anyhow::{Result, anyhow, bail};
 use meridian_client::gateway::Gateway;
 use meridian_sql::functions::quote_literal;
 
+use self::rights::Comparison;
 use self::schema::Schema;
 use self::side::Side;
 use self::state::State;
@@ -60,6 +64,12 @@ pub(crate) struct MigrateOptions {
     /// Cuts over even if the rows of this table differ. Name it as the comparison does. May be repeated.
     #[arg(long, requires = "cut_over", value_name = "TABLE")]
     accept_differences: Vec<String>,
+    /// Cuts over even if roles, rights on the database or stored settings differ.
+    #[arg(long, requires = "cut_over")]
+    accept_rights: bool,
+    /// Migrates into a database with another locale, in which text sorts and compares differently.
+    #[arg(long)]
+    accept_locale: bool,
     /// Stops replication, and removes the slot and the publication from PostgreSQL. The copied data stays.
     #[arg(long)]
     cancel: bool,
@@ -117,17 +127,26 @@ impl Migration {
 
     /// Reports what cannot be moved. Unless that stops it, or only the report is wanted, creates the schema.
     async fn begin(&self, options: &MigrateOptions) -> Result<bool> {
-        let report = check::source_report(&self.source).await?;
-        let mut schema = match Schema::read(&self.source, &self.target, &self.pg_dump).await {
+        let mut report = check::source_report(&self.source).await?;
+        report.blockers.extend(locale::mismatch(&self.source, &self.target).await?.filter(|_| !options.accept_locale));
+        let dump = match schema::dump(&self.source, &self.pg_dump, &[]).await {
             // Without the right to read a table, `pg_dump` fails too.
             Err(error) if !report.blockers.is_empty() => {
                 report.print();
                 return Err(error);
             }
-            schema => schema?,
+            dump => dump?,
         };
-        let (checksum, statements) = (definitions::checksum(&schema.statements), definitions::hashes(&schema.statements));
-        let state = State { checksum, statements, roles: rights::used_roles(&self.source).await?, ..State::default() };
+        let mut state = State {
+            checksum: definitions::checksum(&dump),
+            statements: definitions::hashes(&dump),
+            roles: rights::used_roles(&self.source).await?,
+            accepts_locale: options.accept_locale,
+            ..State::default()
+        };
+        let rights = Comparison::read(&self.source, &self.target, &state).await?;
+        report.notes = rights.notes(&self.source).await?;
+        let mut schema = Schema::new(&rights, dump);
         let report = check::report(self, &mut schema, report, options.check).await?;
         report.print();
         if !report.blockers.is_empty() || !report.unsupported.is_empty() && !options.skip_unsupported {
@@ -139,6 +158,8 @@ impl Migration {
             self.store_state(&state).await?;
             let subscription = format!("CREATE SUBSCRIPTION {name} CONNECTION {from} PUBLICATION {name} WITH (connect = false)");
             schema.create(&self.target, subscription).await?;
+            let set = schema.before.into_iter().chain(schema.after).map(|(description, _)| description).collect();
+            self.record_rights(&set, &mut state).await?;
         }
         Ok(true)
     }

@@ -1,4 +1,4 @@
-//! The source's definitions as statements: roles, the database's rights, and what `pg_dump --schema-only` prints.
+//! The source's definitions as statements: roles, the database's rights and settings, and what `pg_dump --schema-only` prints.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
@@ -11,47 +11,54 @@ use meridian_sql::session::logical_replication::without_password;
 use tokio_postgres::config::Host;
 use tokio_postgres::error::SqlState;
 
-use super::rights::{DatabaseStatement, role_statements};
+use super::facts::{Kind, Statement};
+use super::rights::Comparison;
 use super::side::{SETTINGS, Side};
 
 pub(super) struct Schema {
-    /// The roles that the target lacks, and the statements that create them.
+    /// The roles that the target lacks.
     pub role_names: Vec<String>,
-    pub roles: Vec<String>,
+    /// What runs before the dump and after it, each statement with the description of its fact.
+    pub before: Vec<(String, Statement)>,
+    pub after: Vec<(String, Statement)>,
     pub statements: Vec<String>,
-    pub database: Vec<DatabaseStatement>,
 }
 
 impl Schema {
-    pub async fn read(source: &Side, target: &Side, pg_dump: &Path) -> Result<Schema> {
-        let (role_names, roles) = role_statements(source, target).await?.into_iter().map(|[name, statement]| (name, statement)).unzip();
-        let (statements, database) = (dump(source, pg_dump, &[]).await?, DatabaseStatement::read_all(source).await?);
-        Ok(Schema { role_names, roles, statements, database })
+    pub fn new(rights: &Comparison, statements: Vec<String>) -> Schema {
+        let mut schema = Schema { role_names: rights.new_roles(), before: Vec::new(), after: Vec::new(), statements };
+        for (description, kind, statement) in rights.setup() {
+            // A setting may name an object of the dump.
+            let group = if kind <= Kind::Membership { &mut schema.before } else { &mut schema.after };
+            group.push((description, statement));
+        }
+        schema
     }
 
     /// Runs `last` and all statements that need not wait for the rows, in one transaction.
     pub async fn create(&self, target: &Side, last: String) -> Result<()> {
-        eprintln!("creating the schema: {} statements", self.roles.len() + self.statements.len());
-        let name = target.column("SELECT quote_ident(current_database())").await?.concat();
-        let last: Vec<String> = self.database.iter().map(|statement| statement.for_database(&name)).chain([last]).collect();
+        eprintln!("creating the schema: {} statements", self.before.len() + self.statements.len() + self.after.len());
+        let name = target.quoted_database().await?;
+        let [before, after] =
+            [&self.before, &self.after].map(|group| group.iter().map(|(_, statement)| statement.for_database(&name)).collect::<Vec<_>>());
         let statements = self.statements.iter().filter(|statement| !waits_for_rows(statement));
-        run_together(target, self.roles.iter().chain(statements).chain(&last)).await
+        run_together(target, before.iter().chain(statements).chain(&after).chain([&last])).await
     }
+}
 
-    /// Runs the statements that have waited for the rows. A cut-over that was interrupted has run some of them already.
-    pub async fn finish(&self, target: &Side, skips_unsupported: bool) -> Result<()> {
-        for statement in self.statements.iter().filter(|statement| waits_for_rows(statement)) {
-            match target.client.batch_execute(statement).await {
-                Err(error) if error.code() == Some(&SqlState::DUPLICATE_OBJECT) => {}
-                Err(error) if skips_unsupported && error.as_db_error().is_some() => {
-                    println!("unsupported: {}: {}", summary(statement), explain(&error))
-                }
-                Err(error) => bail!("{}: {}. --skip-unsupported goes on without it", summary(statement), explain(&error)),
-                Ok(()) => {}
+/// Runs those of a dump's statements that have waited for the rows. A cut-over that was interrupted has run some of them already.
+pub(super) async fn finish(target: &Side, statements: &[String], skips_unsupported: bool) -> Result<()> {
+    for statement in statements.iter().filter(|statement| waits_for_rows(statement)) {
+        match target.client.batch_execute(statement).await {
+            Err(error) if error.code() == Some(&SqlState::DUPLICATE_OBJECT) => {}
+            Err(error) if skips_unsupported && error.as_db_error().is_some() => {
+                println!("unsupported: {}: {}", summary(statement), explain(&error))
             }
+            Err(error) => bail!("{}: {}. --skip-unsupported goes on without it", summary(statement), explain(&error)),
+            Ok(()) => {}
         }
-        Ok(())
     }
+    Ok(())
 }
 
 /// Runs statements in one transaction, and resets the settings that a dump changes.

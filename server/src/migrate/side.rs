@@ -10,7 +10,8 @@ use crate::advice::unreached;
 /// with `default_transaction_read_only`, and the command must still drop its publication.
 pub(super) const SETTINGS: &str = "SET search_path = pg_catalog; SET DateStyle = ISO; SET IntervalStyle = postgres; SET TimeZone = UTC; \
     SET extra_float_digits = 1; SET bytea_output = hex; SET statement_timeout = 0; SET idle_in_transaction_session_timeout = 0; \
-    SET row_security = off; SET standard_conforming_strings = on; SET client_min_messages = warning; SET default_transaction_read_only = off";
+    SET row_security = off; SET standard_conforming_strings = on; SET client_min_messages = warning; SET default_transaction_read_only = off; \
+    SET lock_timeout = 0; SET idle_session_timeout = 0";
 
 pub(super) struct Side {
     /// `None`: libpq's environment variables name the server.
@@ -48,6 +49,10 @@ impl Side {
     /// The first column of a result.
     pub async fn column(&self, sql: &str) -> Result<Vec<String>> {
         Ok(self.rows(sql).await?.into_iter().filter_map(|row| row.into_iter().next()).collect())
+    }
+
+    pub async fn quoted_database(&self) -> Result<String> {
+        Ok(self.column("SELECT quote_ident(current_database())").await?.concat())
     }
 
     pub async fn has_rows(&self, sql: &str) -> Result<bool> {

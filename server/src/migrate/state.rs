@@ -7,6 +7,7 @@ use meridian_sql::functions::quote_literal;
 use serde::{Deserialize, Serialize};
 
 use super::Migration;
+use super::rights::Baseline;
 
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct State {
@@ -18,6 +19,12 @@ pub(super) struct State {
     pub copies: BTreeMap<u32, u32>,
     /// The roles that the database used at the start.
     pub roles: BTreeSet<String>,
+    /// Empty if release 1b254b77 began the migration.
+    #[serde(default)]
+    pub baseline: Baseline,
+    /// The migration began with `--accept-locale`.
+    #[serde(default)]
+    pub accepts_locale: bool,
 }
 
 impl Migration {
