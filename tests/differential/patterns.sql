@@ -25,3 +25,10 @@ select c, c ~ '[[:graph:]]', c ~ '[[:print:]]', c ~ '[[:punct:]]', c ~ '[^[:cntr
 select '１' ~ '^\d+$', '٣' ~ '[[:digit:]]', regexp_replace('a１2', '\D', '', 'g'), '１' ~ '[^\d]';
 select 'ABC' ~* '(?c)abc', 'a.c' ~ '(?q)a.c', 'abc' ~ '(?q)a.c', E'a\nb' ~ '(?n)^b', regexp_like(E'a\nb', '(?s)^b', 'n');
 select 'A' ~ '\101', 'A' ~ '[\101]', E'\t' ~ '\11', 'aa' ~ '(a)\1', E'\n' ~ '\012';
+
+-- Groups take what they prefer from left to right, and bounds go up to 255.
+select regexp_match('Mrs. Smith', '^(Mr|Mrs)\.?\s*(.*)$'), regexp_replace('10 mm wide', '(\d+) (m|mm)(.*)', '\2'), substring('https://a.b/c' from '^(http|https):?/*.*');
+select 'alice' ~ '^\w{3,30}$', repeat('é', 255) ~ '^\w{255}$', regexp_match('www.example.org', '^(?:(\w{1,63})\.){1,20}(\w{2,63})$');
+select substring('foobar' similar '%#"o+b#"%' escape '#'), substring('abcdefg' similar 'a*#"%#"g*' escape '#');
+select regexp_substr('abc', 'b', 1, 1, '', 1), regexp_instr('abc', 'b', 1, 1, 0, '', 1), regexp_substr('abc', 'b', 1, 1, '', 2);
+select '_' similar to '[[:alpha:]_]', '%' similar to '[]%]', '_' similar to '[^]_]', E'\t' ~ '\cI', 'aa' ~ '(?x) a { 2 }';

@@ -10,8 +10,10 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
+use meridian_tests::differential::compare::difference;
 use meridian_tests::differential::servers::{Meridian, Postgres};
-use meridian_tests::random::{Campaign, Known, metamorphic, scripts};
+use meridian_tests::differential::sides::Sides;
+use meridian_tests::random::{Campaign, Known, metamorphic, patterns, scripts};
 
 /// Seeds of the comparison with PostgreSQL in CI.
 const SEEDS: u64 = 12;
@@ -19,6 +21,8 @@ const SEEDS: u64 = 12;
 const METAMORPHIC_SEEDS: u64 = 2;
 /// Seeds of the scripts in CI: tables of up to 300 rows, and one dump. Larger tables are left to campaigns.
 const SCRIPT_SEEDS: u64 = 5;
+/// Seeds of the regular expressions in CI.
+const PATTERN_SEEDS: u64 = 4;
 
 fn number(name: &str) -> anyhow::Result<Option<u64>> {
     Ok(std::env::var(name).ok().map(|value| value.parse()).transpose()?)
@@ -91,4 +95,26 @@ fn scripts_run_as_on_postgresql_15() -> anyhow::Result<()> {
     ensure!(campaign.cases > 0, "no case ran");
     ensure!(!is_whole_grammar || campaign.same * 5 > campaign.cases * 4, "too few cases run without an error");
     Ok(())
+}
+
+#[test]
+fn patterns_match_as_in_postgresql_15() -> anyhow::Result<()> {
+    let (postgres, meridian) = (Postgres::start()?, Meridian::start()?);
+    let mut sides = Sides::new(postgres.port, meridian.port);
+    let mut findings = Vec::new();
+    seeds(PATTERN_SEEDS, |seed| {
+        let statements = patterns::statements(seed);
+        let mut answered = 0;
+        for (sql, (theirs, ours)) in statements.iter().zip(sides.ask(&statements)) {
+            let error = theirs.as_ref().ok().and_then(|answer| answer.error.as_ref());
+            answered += usize::from(error.is_none());
+            // Beyond PostgreSQL's limits of time and size there is no answer to compare.
+            if !error.is_some_and(|error| error.sqlstate == "57014" || error.message.ends_with("too complex")) {
+                findings.extend(difference(&theirs, &ours, true).map(|report| format!("seed {seed}: {sql}\n{report}")));
+            }
+        }
+        ensure!(answered * 5 > statements.len() * 4, "only {answered} patterns of seed {seed} have an answer");
+        Ok(())
+    })?;
+    report(&findings, 0)
 }

@@ -37,7 +37,7 @@ impl Value {
         compiled.map(drop).map_err(|error| pattern_error(pattern, &error))
     }
 
-    /// Whether the value is this name, or a regular expression that matches a part of it. An error: the search hit its backtracking limit.
+    /// Whether the value is this name, or a regular expression that matches a part of it. An error: the expression is invalid or too complex.
     pub fn matches(&self, name: &str) -> Result<bool, String> {
         let Some(pattern) = self.pattern() else { return Ok(self.text == name) };
         let compiled = regexp::compile(pattern, regexp::Options::default());

@@ -10,6 +10,7 @@
 //! * `piece`: statements as trees that know what can be left out of them. `shrink`: the search for something smaller.
 //! * `maker`, `expression`, `query`, `change`: who makes statements. Each has one right answer: see there how.
 //! * `against`: the comparison with PostgreSQL. `metamorphic`: claims about one server alone.
+//! * `patterns`: regular expressions, with the texts to try them on.
 //! * `scripts`: a second grammar, of schemas and whole sessions. It calls few functions, none of which can fail, and so compares more strictly.
 //!
 //! The same seed gives the same statements on one version of both servers.
@@ -22,6 +23,7 @@ mod expression;
 mod known;
 mod maker;
 pub mod metamorphic;
+pub mod patterns;
 mod piece;
 mod query;
 mod scene;

@@ -1,8 +1,8 @@
 //! Patterns that ignore case.
 //!
-//! The engines would use Unicode's case folding, under which the Kelvin sign is a `k`. PostgreSQL replaces each letter of the pattern
-//! with its lower and its upper case instead, and adds those of a range's members to the range. So the translation does that, and the
-//! engines compare exactly.
+//! `regex-syntax` would use Unicode's case folding, under which the Kelvin sign is a `k`. PostgreSQL replaces each letter of the pattern
+//! with its lower and its upper case instead, and adds those of a range's members to the range. So the parser does that, and the
+//! automata compare exactly.
 
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
@@ -10,7 +10,6 @@ use std::sync::LazyLock;
 use regex_syntax::hir::{Class, HirKind};
 
 use super::locale::PatternLocale;
-use crate::error::{Result, SqlError};
 use crate::types::case::{lower, upper};
 
 /// No character above this one has a case.
@@ -23,7 +22,7 @@ fn both_cases(c: char, locale: PatternLocale<'_>) -> [char; 2] {
     if locale == PatternLocale::Ascii { [c.to_ascii_lowercase(), c.to_ascii_uppercase()] } else { [lower(c), upper(c)] }
 }
 
-/// Both cases of the letter that a translated token stands for; `None` if it is no letter.
+/// Both cases of the letter that a token stands for; `None` if it is no letter.
 pub(super) fn of_letter(token: &str, locale: PatternLocale<'_>) -> Option<String> {
     let letter = match token.strip_prefix("\\x{").and_then(|rest| rest.strip_suffix('}')) {
         Some(digits) => char::from_u32(u32::from_str_radix(digits, 16).ok()?)?,
@@ -55,7 +54,7 @@ pub(super) fn of_members(mut tokens: &[String], locale: PatternLocale<'_>) -> St
     members
 }
 
-/// The cases of a range's members that are not in the range. The engine reports an invalid range when it compiles the whole pattern.
+/// The cases of a range's members that are not in the range. An invalid range is reported when the whole class is parsed.
 fn outside_of(range: &str, locale: PatternLocale<'_>) -> Vec<char> {
     let Ok(tree) = regex_syntax::parse(&format!("[{range}]")) else { return vec![] };
     let bounds = match tree.kind() {
@@ -71,20 +70,4 @@ fn outside_of(range: &str, locale: PatternLocale<'_>) -> Vec<char> {
         CASED.iter().copied().filter(|c| bounds.contains(c)).flat_map(cases).collect()
     };
     all.into_iter().filter(|c| !bounds.contains(c)).collect()
-}
-
-/// A back-reference compares lower cases in PostgreSQL, and case foldings of equal length in the engine.
-///
-/// # Errors
-/// `0A000` if the text has two letters for which that can differ, such as `σ` and `ς`.
-pub(super) fn check_for_back_references(text: &str) -> Result<()> {
-    let is_irregular = |c: &char| *c != 'ı' && (lower(upper(*c)) != lower(*c) || lower(*c).len_utf8() != c.len_utf8() || *c == 'ϴ');
-    let irregular: BTreeSet<char> = text.chars().filter(|c| !c.is_ascii()).filter(is_irregular).collect();
-    for letter in irregular {
-        let folded = lower(upper(letter));
-        if let Some(other) = text.chars().find(|c| *c != letter && lower(upper(*c)) == folded) {
-            return Err(SqlError::unsupported(format!("a back-reference that ignores case, in a text with \"{letter}\" and \"{other}\"")));
-        }
-    }
-    Ok(())
 }

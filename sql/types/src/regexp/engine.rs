@@ -1,43 +1,47 @@
-//! The engines behind regular expressions.
+//! Compiles patterns and finds their matches.
 //!
-//! Nearly all patterns run on automata, in time linear in the text. Their engine takes the first of several alternatives, PostgreSQL the longest match (or the
-//! shortest, if the pattern's first quantifier is a lazy one). Where that differs the place of a match is found first, then its length by an automaton that follows
-//! all ways at once, then the groups within it. Look-around and back-references need an engine that tries and goes back; a limit on how often bounds its cost.
+//! A match starts as early as it can, and is the longest one there, or the shortest if the pattern's first preference says so.
+//! `regex-automata` finds the start wherever it can take the pattern, because it searches for literals much faster than a DFA reads.
+//! It cannot be interrupted, so it gets only searches of a bounded cost. The lazy DFAs of [`super::dfa`] do the rest.
 //!
 //! Compiled patterns are kept per thread, since a pattern is nearly always the same for every row.
 
-use std::borrow::Cow;
-use std::cell::RefCell;
-use std::ops::Range;
+use std::cell::{OnceCell, RefCell};
+use std::ops::{ControlFlow, Range};
 use std::rc::Rc;
 
-use regex_automata::meta;
-use regex_automata::nfa::thompson::{self, pikevm};
-use regex_automata::util::syntax;
-use regex_automata::{Anchored, Input, MatchKind};
+use regex_automata::{Input, meta};
 use regex_syntax::hir::Hir;
 use rustc_hash::FxHashMap;
 
-use super::cases::check_for_back_references;
-use super::locale::PatternLocale;
-use super::translate::{Length, Options, bad_pattern, translate};
+use super::captures::{Division, Part};
+use super::dfa::{Automaton, Context};
+use super::nfa::Start;
+use super::options::Options;
+use super::positions::Positions;
+use super::syntax::{Atom, Direction, Piece, Preference};
+use super::{hir, parser};
 use crate::cancel;
-use crate::error::{Result, SqlError, SqlState};
+use crate::error::Result;
 
-/// Compiled patterns a thread keeps.
+/// Compiled patterns that a thread keeps.
 const CACHE_ENTRIES: usize = 64;
-/// Memory one compiled pattern may take.
-const PROGRAM_BYTES: usize = 1 << 20;
-/// How often the engine that goes back may do so in one search.
-const BACKTRACKS_MAX: usize = 1_000_000;
+/// The memory of their automata above which a thread keeps only the newest.
+const CACHE_BYTES: usize = 16 << 20;
+/// The memory of a pattern in `regex-automata`.
+const LIBRARY_BYTES_MAX: usize = 1 << 20;
+/// The largest product of a pattern's states and a text's bytes that `regex-automata` gets: about a second in its slowest engine.
+const LIBRARY_STEPS_MAX: usize = 1 << 26;
 
 /// Where a match lies (0) and its groups.
 pub struct Found(Vec<Option<Range<usize>>>);
 
 impl Found {
+    /// The span of the match.
     pub fn whole(&self) -> Range<usize> {
-        self.0.first().cloned().flatten().unwrap_or(0..0)
+        self.group(0).unwrap_or(0..0)
     }
+    /// The span of a group, if it took part in the match.
     pub fn group(&self, i: usize) -> Option<Range<usize>> {
         self.0.get(i).cloned().flatten()
     }
@@ -47,104 +51,86 @@ impl Found {
     }
 }
 
-pub struct Pattern(Engine);
-
-enum Engine {
-    First(meta::Regex),
-    Measured(Box<Measured>),
-    Backtracking(Box<Backtracking>),
+/// What the caller reads of a match.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Wanted {
+    /// Only [`Found::whole`], which is cheaper.
+    Span,
+    /// The groups too.
+    Groups,
 }
 
-struct Backtracking {
-    regex: fancy_regex::Regex,
-    references: References,
+/// A compiled pattern.
+pub struct Pattern {
+    context: Context,
+    library: Option<meta::Regex>,
+    /// The library's end and groups are right too ([`hir::is_greedy_row`]).
+    is_library_exact: bool,
+    /// Finds the ends of matches that start anywhere.
+    any_end: Automaton,
+    /// Finds the starts of matches that end anywhere.
+    any_start: Automaton,
+    root: OnceCell<Part>,
 }
 
-/// How the back-references of a pattern compare.
-#[derive(Clone, Copy)]
-enum References {
-    Exactly,
-    /// They ignore only the case of ASCII letters, which the engine cannot do.
-    IgnoringAsciiCase,
-    IgnoringCase,
-}
-
-impl Backtracking {
-    /// The text to search. Its characters have the same offsets.
-    fn subject<'t>(&self, text: &'t str) -> Result<Cow<'t, str>> {
-        match self.references {
-            References::Exactly => Ok(Cow::Borrowed(text)),
-            References::IgnoringAsciiCase => Ok(Cow::Owned(text.to_ascii_lowercase())),
-            References::IgnoringCase => check_for_back_references(text).map(|()| Cow::Borrowed(text)),
-        }
-    }
-}
-
-/// Finds a match by its length.
-struct Measured {
-    place: meta::Regex,
-    ends: pikevm::PikeVM,
-    cache: RefCell<pikevm::Cache>,
-    shortest: bool,
-    /// The pattern up to the end of the text that it is given.
-    inside: meta::Regex,
-}
-
-fn captures(re: &meta::Regex, input: Input<'_>) -> Option<Found> {
-    let mut found = re.create_captures();
-    re.captures(input, &mut found);
-    found.is_match().then(|| Found((0..found.group_len()).map(|i| found.get_group(i).map(|s| s.range())).collect()))
-}
-
-impl Measured {
-    fn captures(&self, text: &str, from: usize) -> Option<Found> {
-        let start = self.place.find(Input::new(text).range(from..))?.start();
-        let input = Input::new(text).range(start..).anchored(Anchored::Yes).earliest(self.shortest);
-        let end = self.ends.find(&mut self.cache.borrow_mut(), input)?.end();
-        captures(&self.inside, Input::new(&text[..end]).range(start..).anchored(Anchored::Yes)).or_else(|| {
-            // What looks beyond the end is no longer there: the groups stay unknown, the match does not.
-            let mut found = vec![None; self.inside.captures_len()];
-            found[0] = Some(start..end);
-            Some(Found(found))
-        })
-    }
-}
-
-#[cold]
-fn gave_up(e: &fancy_regex::Error) -> SqlError {
-    if matches!(e, fancy_regex::Error::RuntimeError(_)) {
-        return SqlError::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "regular expression failed: too much backtracking")
-            .hint("Look-around and back-references are tried in all ways; make the parts around them match less.");
-    }
-    bad_pattern("not supported by this implementation")
+/// Finds where the matches in one text may start.
+enum Starts<'a> {
+    Library(&'a meta::Regex),
+    Scanned(Positions),
 }
 
 impl Pattern {
+    fn new(pattern: &str, options: Options) -> Result<Pattern> {
+        let syntax = parser::parse(pattern, options)?;
+        let limits = meta::Config::new().nfa_size_limit(Some(LIBRARY_BYTES_MAX));
+        let library = hir::of(&syntax).and_then(|tree| meta::Builder::new().configure(limits).build_from_hir(&tree).ok());
+        let is_library_exact = library.is_some() && hir::is_greedy_row(&syntax.root);
+        let search = |direction| Automaton::new(vec![vec![Piece::once(Atom::Group(syntax.root.clone()))]], direction, Start::Anywhere);
+        let any_end = search(Direction::Forward);
+        let any_start = search(Direction::Backward);
+        Ok(Pattern { context: Context::new(syntax)?, library, is_library_exact, any_end, any_start, root: OnceCell::new() })
+    }
+
+    /// The library's regular expression, if it may search this text.
+    fn library_for(&self, text: &str) -> Option<&meta::Regex> {
+        let syntax = &self.context.syntax;
+        let is_bounded = syntax.root.size.saturating_mul(text.len()) <= LIBRARY_STEPS_MAX;
+        self.library.as_ref().filter(|_| is_bounded && (syntax.word.is_none() || text.is_ascii()))
+    }
+
+    /// Whether the pattern matches anywhere in the text.
+    ///
+    /// # Errors
+    /// `57014`; `2201B` if the pattern's automata exceed their limit.
     pub fn is_match(&self, text: &str) -> Result<bool> {
-        match &self.0 {
-            Engine::First(re) => Ok(re.is_match(text)),
-            Engine::Measured(m) => Ok(m.place.is_match(text)),
-            Engine::Backtracking(b) => b.regex.is_match(&*b.subject(text)?).map_err(|e| gave_up(&e)),
+        if let Some(library) = self.library_for(text) {
+            return Ok(library.is_match(text));
         }
-    }
-    /// The first match from a byte offset on. What stands before is still there for `^` and word boundaries.
-    pub fn find_at(&self, text: &str, from: usize) -> Result<Option<Found>> {
-        match &self.0 {
-            Engine::First(re) => Ok(captures(re, Input::new(text).range(from..))),
-            Engine::Measured(m) => Ok(m.captures(text, from)),
-            Engine::Backtracking(b) => {
-                let subject = b.subject(text)?;
-                let found = b.regex.captures_from_pos(&*subject, from).map_err(|e| gave_up(&e))?;
-                Ok(found.map(|c| Found((0..c.len()).map(|i| c.get(i).map(|m| m.start()..m.end())).collect())))
-            }
+        if self.context.syntax.root.traits.refers_back {
+            return Ok(self.find(text, Wanted::Span)?.is_some());
         }
+        Ok(self.any_end.first_end(&self.context, text, 0, text.len())?.is_some())
     }
-    /// All matches, each search beginning where the match before ended, one character later if that was empty.
-    pub fn each(&self, text: &str, from: usize, mut take: impl FnMut(Found) -> Result<bool>) -> Result<()> {
+
+    /// The first match.
+    ///
+    /// # Errors
+    /// As [`Pattern::is_match`].
+    pub fn find(&self, text: &str, wanted: Wanted) -> Result<Option<Found>> {
+        self.next_match(text, 0, &self.starts(text, 0)?, wanted)
+    }
+
+    /// Passes the matches from a byte offset on to `take`, until it returns false. Each search begins where the match before ended,
+    /// one character later if that was empty. Assertions see the text before the offset.
+    ///
+    /// # Errors
+    /// As [`Pattern::is_match`], and those of `take`.
+    pub fn each(&self, text: &str, from: usize, wanted: Wanted, mut take: impl FnMut(Found) -> Result<bool>) -> Result<()> {
+        let starts = self.starts(text, from)?;
         let mut at = from;
         while at <= text.len() {
             cancel::check()?;
-            let Some(found) = self.find_at(text, at)? else { break };
+            let Some(found) = self.next_match(text, at, &starts, wanted)? else { break };
             let whole = found.whole();
             if !take(found)? {
                 break;
@@ -156,6 +142,74 @@ impl Pattern {
         }
         Ok(())
     }
+
+    fn starts(&self, text: &str, from: usize) -> Result<Starts<'_>> {
+        if let Some(library) = self.library_for(text) {
+            return Ok(Starts::Library(library));
+        }
+        let mut starts = Positions::new(from);
+        self.any_start.scan(&self.context, text, text.len(), from, |at, _| {
+            starts.insert(at);
+            ControlFlow::Continue(())
+        })?;
+        Ok(Starts::Scanned(starts))
+    }
+
+    fn next_match(&self, text: &str, mut from: usize, starts: &Starts<'_>, wanted: Wanted) -> Result<Option<Found>> {
+        match starts {
+            Starts::Library(library) => {
+                let input = Input::new(text).range(from..);
+                if self.is_library_exact && wanted == Wanted::Groups && self.context.syntax.groups > 0 {
+                    let mut found = library.create_captures();
+                    library.captures(input, &mut found);
+                    let groups = (0..=self.context.syntax.groups).map(|i| found.get_group(i).map(|span| span.range()));
+                    return Ok(found.is_match().then(|| Found(groups.collect())));
+                }
+                match library.find(input) {
+                    Some(found) if self.is_library_exact => Ok(Some(Found(vec![Some(found.range())]))),
+                    Some(found) => self.match_at(text, found.start(), wanted),
+                    None => Ok(None),
+                }
+            }
+            Starts::Scanned(starts) => {
+                while let Some(start) = starts.first_from(from) {
+                    if let Some(found) = self.match_at(text, start, wanted)? {
+                        return Ok(Some(found));
+                    }
+                    from = start + 1;
+                }
+                Ok(None)
+            }
+        }
+    }
+
+    /// The preferred match that starts at this offset.
+    fn match_at(&self, text: &str, start: usize, wanted: Wanted) -> Result<Option<Found>> {
+        let syntax = &self.context.syntax;
+        let root = self.root.get_or_init(|| Part::of_group(&syntax.root));
+        let mut division = Division::new(&self.context, text);
+        let end = if syntax.root.traits.refers_back {
+            let mut ends = division.ends(root, start..text.len())?;
+            loop {
+                let Some(end) = ends.take(root.preference) else { return Ok(None) };
+                if division.divide(root, start..end)? {
+                    break end;
+                }
+            }
+        } else {
+            let end = match root.preference {
+                Preference::Longest => root.forward.last_end(&self.context, text, start, text.len())?,
+                Preference::Shortest => root.forward.first_end(&self.context, text, start, text.len())?,
+            };
+            let Some(end) = end else { return Ok(None) };
+            if wanted == Wanted::Groups {
+                division.divide(root, start..end)?;
+            }
+            end
+        };
+        division.groups[0] = Some(start..end);
+        Ok(Some(Found(division.groups)))
+    }
 }
 
 thread_local! {
@@ -166,80 +220,26 @@ thread_local! {
 ///
 /// # Errors
 /// `2201B`
-pub fn compile(pattern: &str, o: Options) -> Result<Rc<Pattern>> {
-    let key = (pattern.to_owned(), o);
-    if let Some(hit) = CACHE.with_borrow(|c| c.get(&key).cloned()) {
+pub fn compile(pattern: &str, options: Options) -> Result<Rc<Pattern>> {
+    let key = (pattern.to_owned(), options);
+    if let Some(hit) = CACHE.with_borrow(|cache| cache.get(&key).cloned()) {
         return Ok(hit);
     }
-    let built = Rc::new(build(pattern, o)?);
-    CACHE.with_borrow_mut(|c| {
-        if c.len() >= CACHE_ENTRIES {
-            c.clear();
+    let built = Rc::new(Pattern::new(pattern, options)?);
+    CACHE.with_borrow_mut(|cache| {
+        let bytes: usize = cache.iter().map(|((text, _), pattern)| text.len() * size_of::<Piece>() + pattern.context.bytes()).sum();
+        if cache.len() >= CACHE_ENTRIES || bytes > CACHE_BYTES {
+            cache.clear();
         }
-        c.insert(key, built.clone());
+        cache.insert(key, built.clone());
     });
     Ok(built)
 }
 
-fn config(o: Options) -> syntax::Config {
-    syntax::Config::new().dot_matches_new_line(!o.stop_at_newline).multi_line(o.lines)
-}
-
-/// A pattern for automata as a tree.
-pub fn parse(pattern: &str, mut o: Options) -> Result<Option<Hir>> {
-    let translated = translate(pattern, &mut o)?;
-    Ok(if translated.backtracks { None } else { syntax::parse_with(&translated.text, &config(o)).ok() })
-}
-
-fn build(pattern: &str, mut o: Options) -> Result<Pattern> {
-    let translated = translate(pattern, &mut o)?;
-    if translated.backtracks {
-        let regex = fancy_regex::RegexBuilder::new(&translated.text)
-            .dot_matches_new_line(!o.stop_at_newline)
-            .multi_line(o.lines)
-            .backtrack_limit(BACKTRACKS_MAX)
-            .delegate_size_limit(PROGRAM_BYTES)
-            .build()
-            .map_err(|e| describe(&e.to_string(), false))?;
-        let references = match PatternLocale::of(pattern).0 {
-            _ if !(o.insensitive && translated.refers_back) => References::Exactly,
-            PatternLocale::Ascii => References::IgnoringAsciiCase,
-            _ => References::IgnoringCase,
-        };
-        return Ok(Pattern(Engine::Backtracking(Box::new(Backtracking { regex, references }))));
-    }
-    let config = config(o);
-    let compile = |text: &str| {
-        let limits = meta::Config::new().nfa_size_limit(Some(PROGRAM_BYTES));
-        let built = meta::Builder::new().syntax(config).configure(limits).build(text);
-        built.map_err(|e| describe(&e.syntax_error().map_or_else(|| e.to_string(), ToString::to_string), e.size_limit().is_some()))
-    };
-    let place = compile(&translated.text)?;
-    if translated.length == Length::Any {
-        return Ok(Pattern(Engine::First(place)));
-    }
-    let ends = pikevm::Builder::new()
-        .syntax(config)
-        .thompson(thompson::Config::new().nfa_size_limit(Some(PROGRAM_BYTES)))
-        .configure(pikevm::Config::new().match_kind(MatchKind::All))
-        .build(&translated.text)
-        .map_err(|_| bad_pattern("regular expression is too complex"))?;
-    let inside = compile(&format!("(?:{})\\z", translated.text))?;
-    let cache = RefCell::new(ends.create_cache());
-    Ok(Pattern(Engine::Measured(Box::new(Measured { place, ends, cache, shortest: translated.length == Length::Shortest, inside }))))
-}
-
-/// An engine's refusal in PostgreSQL's words.
-fn describe(text: &str, too_big: bool) -> SqlError {
-    bad_pattern(if text.contains("unclosed group") || text.contains("unopened group") {
-        "parentheses () not balanced"
-    } else if text.contains("character class range") {
-        "invalid character range"
-    } else if text.contains("repetition") {
-        if text.contains("missing expression") { "quantifier operand invalid" } else { "invalid repetition count(s)" }
-    } else if too_big {
-        "regular expression is too complex"
-    } else {
-        "not supported by this implementation"
-    })
+/// A pattern as a tree, for reading its literals. `None` if it has a lookaround or a back-reference, or is too large.
+///
+/// # Errors
+/// `2201B`
+pub fn parse(pattern: &str, options: Options) -> Result<Option<Hir>> {
+    Ok(hir::of(&parser::parse(pattern, options)?))
 }

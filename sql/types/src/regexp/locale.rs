@@ -74,7 +74,7 @@ fn default_class(name: &str) -> Option<&'static str> {
         "lower" => "\\p{Lowercase}",
         "upper" => "\\p{Uppercase}",
         "space" => "\\s",
-        "word" => "\\w",
+        "word" => "\\p{Alphabetic}\\p{Nd}_",
         _ => return None,
     })
 }

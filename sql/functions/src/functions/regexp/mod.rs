@@ -1,11 +1,13 @@
 //! Regular expressions: the functions and operators.
 
+use std::ops::Range;
+
 use regex_syntax::hir::Hir;
 
 use super::FunctionBody;
 use super::args::{Entry, err, i4, invalid, one_dimension, opt, s, text, txt};
 use crate::error::{Result, SqlError, SqlState};
-use crate::regexp::{Found, Options, PatternLocale, compile, options, parse};
+use crate::regexp::{Found, Options, PatternLocale, Wanted, compile, options, parse};
 use crate::types::other::jsonpath::RegexFlags;
 use crate::types::{DataType, Datum};
 
@@ -82,15 +84,15 @@ fn start_offset(s: &str, start: i32) -> Option<usize> {
     s.char_indices().map(|(i, _)| i).chain([s.len()]).nth(n)
 }
 
-/// The `n`-th match from the character position `start`.
-fn nth(x: &[Datum], o: Options, start: i32, n: i32) -> Result<Option<Found>> {
+/// The span of a group in the `n`-th match from the character position `start`. In a pattern without groups, group 1 is the match.
+fn nth(x: &[Datum], o: Options, start: i32, n: i32, group: i32) -> Result<Option<Range<usize>>> {
     let (subject, re) = (text(&x[0])?, compile(text(&x[1])?, o)?);
     let Some(from) = start_offset(subject, start) else { return Ok(None) };
     let (mut left, mut result) = (n, None);
-    re.each(subject, from, |found| {
+    re.each(subject, from, if group == 0 { Wanted::Span } else { Wanted::Groups }, |found| {
         left -= 1;
         if left == 0 {
-            result = Some(found);
+            result = found.group(if group == 1 && found.groups() == 0 { 0 } else { group as usize });
         }
         Ok(left > 0)
     })?;
@@ -102,7 +104,8 @@ pub(super) fn replace(x: &[Datum], o: Options, start: i32, n: i32) -> Result<Dat
     let (subject, re, template) = (text(&x[0])?, compile(text(&x[1])?, o)?, text(&x[2])?);
     let Some(from) = start_offset(subject, start) else { return Ok(x[0].clone()) };
     let (mut out, mut last, mut seen) = (String::new(), 0, 0);
-    re.each(subject, from, |found| {
+    let names_group = template.as_bytes().windows(2).any(|pair| matches!(pair, [b'\\', b'1'..=b'9']));
+    re.each(subject, from, if names_group { Wanted::Groups } else { Wanted::Span }, |found| {
         seen += 1;
         if n > 0 && seen != n {
             return Ok(true);
@@ -129,7 +132,7 @@ pub(super) fn pieces(x: &[Datum], function: &str) -> Result<Vec<Datum>> {
     let re = compile(text(&x[1])?, not_global(flags, function)?)?;
     let subject = text(&x[0])?;
     let (mut out, mut last) = (Vec::new(), 0);
-    re.each(subject, 0, |found| {
+    re.each(subject, 0, Wanted::Span, |found| {
         crate::cancel::check()?;
         let whole = found.whole();
         if whole.start < subject.len() && whole.end > last {
@@ -155,7 +158,7 @@ fn instr(x: &[Datum]) -> Result<Datum> {
     }
     let o = not_global(x.get(5).map(text).transpose()?.unwrap_or(""), "regexp_instr")?;
     let group = number(x, 6, "subexpr", 0, 0)?;
-    let found = nth(x, o, start, n)?.and_then(|found| found.group(group as usize));
+    let found = nth(x, o, start, n, group)?;
     let subject = text(&x[0])?;
     Ok(Datum::Int4(found.map_or(0, |m| subject[..if end == 1 { m.end } else { m.start }].chars().count() as i32 + 1)))
 }
@@ -165,12 +168,13 @@ fn substr(x: &[Datum]) -> Result<Datum> {
     let (start, n) = (number(x, 2, "start", 1, 1)?, number(x, 3, "n", 1, 1)?);
     let o = not_global(x.get(4).map(text).transpose()?.unwrap_or(""), "regexp_substr")?;
     let group = number(x, 5, "subexpr", 0, 0)?;
-    Ok(nth(x, o, start, n)?.map_or(Datum::Null, |found| text(&x[0]).map_or(Datum::Null, |s| part(s, &found, group as usize))))
+    let subject = text(&x[0])?;
+    Ok(nth(x, o, start, n, group)?.map_or(Datum::Null, |span| txt(&subject[span])))
 }
 
 /// `substring(string from pattern)`: the first group if there is one, else the match.
 fn regex_substring(subject: &str, pattern: &str) -> Result<Datum> {
-    let found = compile(pattern, Options::default())?.find_at(subject, 0)?;
+    let found = compile(pattern, Options::default())?.find(subject, Wanted::Groups)?;
     Ok(found.map_or(Datum::Null, |found| part(subject, &found, usize::from(found.groups() > 0))))
 }
 
@@ -189,10 +193,12 @@ pub fn similar_to_regexp(pattern: &str, escape: Option<&str>) -> Result<String> 
         }
     };
     let mut out = String::from("^(?:");
-    let (mut after_escape, mut in_class, mut quotes) = (false, false, 0);
+    let (mut after_escape, mut quotes) = (false, 0);
+    // The open brackets, as in `[[:alpha:]`, and where in `out` the outermost one has its members.
+    let (mut brackets, mut members) = (0, 0);
     for c in pattern.chars() {
         if after_escape {
-            if c == '"' && !in_class {
+            if c == '"' && brackets == 0 {
                 match quotes {
                     0 => out.push_str("){1,1}?("),
                     1 => out.push_str("){1,1}(?:"),
@@ -211,17 +217,22 @@ pub fn similar_to_regexp(pattern: &str, escape: Option<&str>) -> Result<String> 
             after_escape = false;
         } else if Some(c) == escape {
             after_escape = true;
-        } else if in_class {
+        } else if brackets > 0 {
+            match c {
+                '[' => brackets += 1,
+                ']' if !matches!(&out[members..], "" | "^") => brackets -= 1,
+                _ => {}
+            }
             if c == '\\' {
                 out.push('\\');
             }
             out.push(c);
-            in_class = c != ']';
         } else {
             match c {
                 '[' => {
                     out.push(c);
-                    in_class = true;
+                    brackets = 1;
+                    members = out.len();
                 }
                 '%' => out.push_str(".*"),
                 '_' => out.push('.'),
@@ -241,7 +252,7 @@ pub fn similar_to_regexp(pattern: &str, escape: Option<&str>) -> Result<String> 
 pub(super) fn all_matches(x: &[Datum], emit: &mut dyn FnMut(Vec<Datum>) -> Result<()>) -> Result<()> {
     let o = options(opt(x, 2).map(text).transpose()?.unwrap_or(""))?;
     let subject = text(&x[0])?;
-    compile(text(&x[1])?, o)?.each(subject, 0, |found| {
+    compile(text(&x[1])?, o)?.each(subject, 0, Wanted::Groups, |found| {
         emit(vec![groups(subject, &found)])?;
         Ok(o.global)
     })
@@ -250,7 +261,7 @@ pub(super) fn all_matches(x: &[Datum], emit: &mut dyn FnMut(Vec<Datum>) -> Resul
 pub(super) fn first_match(x: &[Datum]) -> Result<Datum> {
     let re = compile(text(&x[1])?, not_global(x.get(2).map(text).transpose()?.unwrap_or(""), "regexp_match")?)?;
     let subject = text(&x[0])?;
-    Ok(re.find_at(subject, 0)?.map_or(Datum::Null, |found| groups(subject, &found)))
+    Ok(re.find(subject, Wanted::Groups)?.map_or(Datum::Null, |found| groups(subject, &found)))
 }
 
 fn count(x: &[Datum]) -> Result<Datum> {
@@ -259,7 +270,7 @@ fn count(x: &[Datum]) -> Result<Datum> {
     let (subject, re) = (text(&x[0])?, compile(text(&x[1])?, o)?);
     let mut n = 0;
     if let Some(from) = start_offset(subject, start) {
-        re.each(subject, from, |_| {
+        re.each(subject, from, Wanted::Span, |_| {
             n += 1;
             Ok(true)
         })?;

@@ -1,7 +1,7 @@
 //! The migration that rebuilds indexes whose expressions an earlier release computed wrongly.
 //!
 //! Corrections of `NULLIF`, `IN` and some literals changed the values of a few expressions. So each index with an expression or a predicate is
-//! compared with its table once, after all nodes have the corrections.
+//! compared with its table once, after all nodes have the corrections. Version 11 repeats that for indexes that use regular expressions.
 //!
 //! ```text
 //!   public ── agrees ──────────────────────────────────────────▶ marked as verified
@@ -20,6 +20,7 @@ use meridian_sql_jobs::Run;
 use super::present_catalog;
 use super::upgrade::open_session;
 use crate::catalog::descriptor::{IndexDescriptor, IndexState, RelationDescriptor, TableDescriptor};
+use crate::catalog::routine::{Body, pinned_in};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::ddl::quote;
 use crate::error::{Result, SqlError, SqlState};
@@ -27,25 +28,37 @@ use crate::session::api::{Field, ResultSink};
 use crate::session::{Database, Session};
 use crate::types::{Datum, Io, own};
 
-const MIGRATION: &str = "expression indexes of version 7";
+/// One verification of indexes.
+pub(super) struct Migration {
+    /// The name of its mark in the catalog.
+    name: &'static str,
+    /// Which of the indexes with an expression or a predicate it verifies.
+    covers: fn(&CatalogSnapshot, &RelationDescriptor, &IndexDescriptor) -> bool,
+}
+
+pub(super) const OF_VERSION_7: Migration = Migration { name: "expression indexes of version 7", covers: |_, _, _| true };
+pub(super) const OF_REGULAR_EXPRESSIONS: Migration = Migration { name: "regular expressions of version 10", covers: may_use_pattern };
+
 /// What `bt_index_check` raises for an index that disagrees with its table.
 const INDEX_CORRUPTED: SqlState = SqlState::of("XX002");
 /// The class of the errors of an expression that fails on a stored row. An index cannot have the right entry for such a row.
 const DATA_EXCEPTION: &str = "22";
 
 /// Verifies or rebuilds the indexes that are left, and returns the number of failures. Several nodes can run it at the same time.
-pub(super) async fn verify_all(database: &Arc<Database>, run: &Run, catalog: &CatalogSnapshot) -> Result<usize> {
-    let indexes: Vec<_> = catalog.relations.values().flat_map(|table| suspects(table).map(move |index| (table, index))).collect();
+pub(super) async fn verify_all(database: &Arc<Database>, run: &Run, catalog: &CatalogSnapshot, migration: &Migration) -> Result<usize> {
+    let mut indexes: Vec<_> = catalog.relations.values().flat_map(|table| suspects(table).map(move |index| (table, index))).collect();
+    indexes.retain(|(table, index)| (migration.covers)(catalog, table, index));
     if indexes.is_empty() {
         return Ok(0);
     }
-    let is_finished = database.catalog.has_migrated(MIGRATION).await?;
+    let is_finished = database.catalog.has_migrated(migration.name).await?;
     let mut failures = 0;
     for (table, index) in indexes {
-        if !index.needs_rebuild() && (is_finished || database.catalog.has_migrated(&mark_of(index)).await?) {
+        let mark = format!("{}/{}", migration.name, index.oid);
+        if !index.needs_rebuild() && (is_finished || database.catalog.has_migrated(&mark).await?) {
             continue;
         }
-        if let Err(error) = Box::pin(migrate(database, run, catalog, table, index)).await {
+        if let Err(error) = Box::pin(migrate(database, run, catalog, table, index, &mark)).await {
             let name = qualified_name(catalog, table, index);
             run.cancel_token().check()?;
             tracing::warn!(table = table.name, index = name, %error, "an index is not verified, and will be tried again");
@@ -53,14 +66,27 @@ pub(super) async fn verify_all(database: &Arc<Database>, run: &Run, catalog: &Ca
         }
     }
     if failures == 0 && !is_finished {
-        database.catalog.mark_migrated(MIGRATION).await?;
+        database.catalog.mark_migrated(migration.name).await?;
     }
     Ok(failures)
 }
 
-/// The name of the mark that an index is verified.
-fn mark_of(index: &IndexDescriptor) -> String {
-    format!("{MIGRATION}/{}", index.oid)
+/// Whether the index, or the body of a routine that it names, has a function or an operator that may take a regular expression.
+fn may_use_pattern(catalog: &CatalogSnapshot, relation: &RelationDescriptor, index: &IndexDescriptor) -> bool {
+    const SIGNS: &[&str] = &["regex", "substring", "similar", "~"];
+    let has_sign = |text: &String| {
+        let text = text.to_ascii_lowercase();
+        SIGNS.iter().any(|sign| text.contains(sign))
+    };
+    let calls_one = |text: &String| {
+        pinned_in(text).filter_map(|oid| catalog.routine(oid)).any(|routine| match &routine.body {
+            Body::Source(body) | Body::Return(body) => has_sign(body),
+            Body::Atomic(statements) => statements.iter().any(has_sign),
+            Body::Aggregate(_) => false,
+        })
+    };
+    let columns = index.keys.iter().filter_map(|key| relation.table()?.column(key.column)).filter(|column| column.index_expression);
+    columns.filter_map(|column| column.generated.as_ref()).chain(&index.predicate).any(|text| has_sign(text) || calls_one(text))
 }
 
 fn suspects(relation: &RelationDescriptor) -> impl Iterator<Item = &IndexDescriptor> {
@@ -79,12 +105,13 @@ async fn migrate(
     catalog: &CatalogSnapshot,
     table: &RelationDescriptor,
     index: &IndexDescriptor,
+    mark: &str,
 ) -> Result<()> {
     let mut session = open_session(database, run, catalog, table.database)?;
     let outcome = verify_or_rebuild(&mut session, table, index).await;
     session.close().await;
     outcome?;
-    database.catalog.mark_migrated(&mark_of(index)).await
+    database.catalog.mark_migrated(mark).await
 }
 
 async fn verify_or_rebuild(session: &mut Session, table: &RelationDescriptor, index: &IndexDescriptor) -> Result<()> {
