@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 
 use anyhow::{Context, Result, ensure};
 use meridian_sql::manual::{Claim, entries};
-use meridian_sql::session::settings::{PRESETS, SETTINGS};
+use meridian_sql::session::settings::{PRESETS, REPORTING, SETTINGS};
 use meridian_tests::pages::{Page, Walk, code, files, root};
 use meridian_tests::process::{Scratch, Server, ServerOptions, binary, http_get, port};
 use regex::Regex;
@@ -154,7 +154,7 @@ fn every_flag_exists() -> Result<()> {
         let settings = page.column("setting").into_iter().flat_map(code);
         wrong.extend(
             settings
-                .filter(|name| SETTINGS.iter().chain(PRESETS).all(|setting| setting.name != *name))
+                .filter(|name| SETTINGS.iter().chain(REPORTING).chain(PRESETS).all(|setting| setting.name != *name))
                 .map(|name| format!("{}: {name}", page.path)),
         );
     }

@@ -207,6 +207,10 @@ pub struct JobError {
 pub trait Analyzer: Sync {
     /// The same with another search path.
     fn within(&self, search_path: &[String]) -> Box<dyn Analyzer + Send + '_>;
+    /// Whether only a superuser may store a value of this setting, or remove one.
+    fn is_stored_by_superusers(&self, setting: &str) -> bool;
+    /// The schemas that the setting `search_path` names, without those that are searched anyway.
+    fn named_search_path(&self) -> Vec<String>;
     /// A type name: type and modifier.
     fn data_type(&self, catalog: &CatalogSnapshot, ty: &ast::DataType) -> Result<(DataType, i32)>;
     /// Checks an expression over the columns of `table` (none for a DEFAULT) and gives it back as text with every name qualified.

@@ -77,6 +77,12 @@ struct Place {
     store: OnceLock<Weak<dyn Engine>>,
 }
 
+/// Is told of a query's temporary files.
+pub trait SpillObserver: std::fmt::Debug + Send + Sync {
+    /// A file of this size is complete.
+    fn file_written(&self, bytes: u64);
+}
+
 /// Where a query spills, and how much it may.
 #[derive(Clone, Debug)]
 pub struct SpillArea {
@@ -84,12 +90,19 @@ pub struct SpillArea {
     used: Arc<Usage>,
     /// Bytes at most.
     pub limit: u64,
+    /// Who is told of its files.
+    pub observer: Option<Arc<dyn SpillObserver>>,
 }
 
 impl SpillArea {
     /// Spilling into `directory`, at most `limit` bytes.
     pub fn new(directory: impl Into<PathBuf>, limit: u64) -> Self {
-        SpillArea { place: Arc::new(Place { directory: directory.into(), store: OnceLock::new() }), used: Arc::default(), limit }
+        SpillArea {
+            place: Arc::new(Place { directory: directory.into(), store: OnceLock::new() }),
+            used: Arc::default(),
+            observer: None,
+            limit,
+        }
     }
 
     /// Has this area and its copies fail with `53100` where `store` would refuse a write, so that they leave its disk's reserve free.
@@ -198,6 +211,7 @@ impl SpillWriter {
     /// Ends writing and reads from the start.
     pub fn finish(mut self) -> Result<SpillReader> {
         self.flush_frame()?;
+        self.area.observer.iter().for_each(|observer| observer.file_written(self.bytes));
         let file = self.file.into_inner().map_err(|e| io_error(e.into_error()))?;
         Ok(SpillReader {
             area: self.area,

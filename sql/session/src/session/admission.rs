@@ -47,9 +47,7 @@ pub fn settings_of(
     let (stored_role, stored): (Vec<_>, Vec<_>) = settings::at_login(catalog, role.id, database.id).into_iter().partition(is_role);
     let is_setting = |(name, _): &&(String, String)| name != super::logical_replication::REPLICATION_PARAMETER;
     let (asked_role, asked): (Vec<_>, Vec<_>) = start.parameters.iter().filter(is_setting).cloned().partition(is_role);
-    let is_refused = |name: &str| settings::is_limit(name) || name.eq_ignore_ascii_case(super::cut_off::SETTING);
-    asked.iter().filter(|(name, _)| is_refused(name)).try_for_each(|(name, _)| super::settings::refuse_of_server(name))?;
-    asked.iter().try_for_each(|(name, value)| super::settings::must_be_allowed(name, value, role.superuser))?;
+    asked.iter().try_for_each(|(name, _)| super::settings::check_set(name, role.superuser))?;
     let mut settings = Settings::at_start(&stored, &asked)?;
     let stored_sources =
         settings::with_sources(catalog, role.id, database.id).into_iter().map(|(stored, source)| (stored.name.as_str(), source));

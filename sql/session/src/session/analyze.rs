@@ -116,6 +116,15 @@ impl Analyzer for SessionAnalyzer {
         Box::new(SessionAnalyzer { database: self.database, view: Arc::new(view), now: self.now })
     }
 
+    fn is_stored_by_superusers(&self, setting: &str) -> bool {
+        super::settings::is_stored_by_superusers(setting)
+    }
+
+    fn named_search_path(&self) -> Vec<String> {
+        let named = self.view.settings.get("search_path").and_then(|setting| super::settings::identifier_list(setting));
+        named.unwrap_or_default().into_iter().map(|name| if name == "$user" { self.view.user.clone() } else { name }).collect()
+    }
+
     fn data_type(&self, _catalog: &CatalogSnapshot, ty: &ast::DataType) -> Result<(DataType, i32)> {
         types::resolve_written(ty)
     }

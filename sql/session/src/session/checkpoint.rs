@@ -108,6 +108,7 @@ impl Session {
             self.env.settings = settings.clone();
             self.env.refresh();
         }
+        self.show_modes();
         self.see_temporary();
         self.env.functions.notifications.rollback_to(*notifications);
         *audited
@@ -136,7 +137,7 @@ impl Session {
         let Environment {
             sequences, rng, functions, view,
             // In `transaction`, or derived from the settings and the catalog.
-            settings: _, viewed: _, plan_environment: _, role: _, temporary_schema: _, names: _, types: _, transaction_timeout: _, encoding: _,
+            settings: _, viewed: _, modes: _, plan_environment: _, role: _, temporary_schema: _, names: _, types: _, transaction_timeout: _, encoding: _,
             // A call restores these when it returns.
             blocks: _, routines: _,
             // They hold for all tries of a statement.

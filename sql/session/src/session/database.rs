@@ -122,6 +122,8 @@ pub struct SessionEntry {
     pub application: String,
     /// The present or last statement.
     pub query: Arc<str>,
+    /// `track_activities`: whether others may see what it does.
+    pub is_tracked: bool,
     /// Whether it runs.
     pub active: bool,
     /// Whether its transaction has failed.

@@ -45,6 +45,8 @@ pub struct Environment {
     pub view: Arc<SessionView>,
     /// The values that had been set when it was made.
     pub(super) viewed: Arc<BTreeMap<String, String>>,
+    /// The modes of the open or the last transaction, as the view has them.
+    pub(super) modes: ShownModes,
     /// What plans depend on besides text and catalog.
     pub plan_environment: Arc<str>,
     /// Cached sequence values.
@@ -85,6 +87,30 @@ pub struct Environment {
     pub(super) told: ReportedSettings,
 }
 
+/// The values of `transaction_isolation`, `transaction_read_only` and `transaction_deferrable`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct ShownModes {
+    pub level: &'static str,
+    pub read_only: bool,
+    pub deferrable: bool,
+}
+
+impl ShownModes {
+    fn write_to(self, settings: &mut BTreeMap<String, String>) {
+        let switch = |is_on: bool| if is_on { "on" } else { "off" };
+        let modes = [
+            ("transaction_isolation", self.level),
+            ("transaction_read_only", switch(self.read_only)),
+            ("transaction_deferrable", switch(self.deferrable)),
+        ];
+        for (name, value) in modes {
+            if let Some(shown) = settings.get_mut(name) {
+                value.clone_into(shown);
+            }
+        }
+    }
+}
+
 /// The reported settings as the client knows them, and of which revision that is.
 #[derive(Default)]
 pub(super) struct ReportedSettings {
@@ -98,10 +124,14 @@ impl Environment {
         for (name, value) in &start.facts {
             settings.force(name, value);
         }
+        settings.force("cron.database_name", &start.database);
         let role = settings.identity().current().id;
+        let ready = settings.ready();
+        let modes = ShownModes { level: ready.isolation, read_only: ready.read_only, deferrable: ready.deferrable };
         let mut env = Environment {
             view: Arc::new(SessionView { client: start.client.clone(), ..view(&settings, &start.database, pid) }),
             viewed: Arc::default(),
+            modes,
             plan_environment: Arc::from(""),
             settings,
             sequences: Sequences::default(),
@@ -129,6 +159,13 @@ impl Environment {
         env
     }
 
+    /// A transaction has begun with these modes, or has changed them.
+    pub(super) fn show_modes(&mut self, modes: ShownModes) {
+        if std::mem::replace(&mut self.modes, modes) != modes {
+            self.refresh();
+        }
+    }
+
     /// After a setting has changed.
     pub fn refresh(&mut self) {
         // It holds the view.
@@ -140,6 +177,7 @@ impl Environment {
             None => self.view.settings.clone(),
         };
         self.settings.bring_up_to_date(&mut view.settings, &mut self.viewed);
+        self.modes.write_to(&mut view.settings);
         view.settings.extend(self.ttl_table.map(|table| (crate::ttl_expression::JOB_SETTING.to_owned(), table.to_string())));
         self.role = self.settings.identity().current().id;
         self.functions.role = self.role;
@@ -172,7 +210,7 @@ impl Environment {
         self.view = Arc::new(view);
         self.functions.lock_timeout = self.settings.ready().lock_timeout;
         self.transaction_timeout = self.settings.transaction_timeout();
-        self.functions.statistics.log_min_duration = self.settings.log_min_duration();
+        self.functions.statistics.reporting = self.settings.reporting();
         self.encoding.set(self.settings.ready().encoding);
     }
 

@@ -114,6 +114,7 @@ impl Session {
             while self.next_batch(&mut running, params.clone(), Commit::Later).await?.is_some() {}
             around.execution_ms = summary.then(|| began.elapsed().as_secs_f64() * 1e3);
             let monitor = self.env.functions.statistics.monitor();
+            let has_io_timing = options.timing && self.env.settings.get("track_io_timing")? == "on";
             let figures = |node: &Plan| {
                 running.execution.stats(node).map(|s| Figures {
                     first_ms: s.first_micros as f64 / 1e3,
@@ -123,7 +124,7 @@ impl Session {
                     extra: [
                         extra(node, &s, options.format == ExplainFormat::Text),
                         fragments(&monitor.fragments(node)),
-                        buffers(monitor.disk_reads(node), options),
+                        buffers(monitor.disk_reads(node), options, has_io_timing),
                     ]
                     .concat(),
                 })
@@ -207,7 +208,7 @@ fn fragments(rows: &std::collections::BTreeMap<meridian_txn::api::NodeId, u64>) 
 }
 
 /// The reads of data files that a node and its inputs have caused, on any node of the cluster.
-fn buffers(reads: DiskReads, options: &ExplainOptions) -> Vec<(String, String)> {
+fn buffers(reads: DiskReads, options: &ExplainOptions, has_timing: bool) -> Vec<(String, String)> {
     let millis = reads.time.as_secs_f64() * 1e3;
     let entries = match options.format {
         _ if !options.buffers => return Vec::new(),
@@ -215,5 +216,5 @@ fn buffers(reads: DiskReads, options: &ExplainOptions) -> Vec<(String, String)> 
         ExplainFormat::Text => [("Buffers", format!("shared read={}", reads.count)), ("I/O Timings", format!("shared read={millis:.3}"))],
         _ => [("Shared Read Blocks", reads.count.to_string()), ("I/O Read Time", format!("{millis:.3}"))],
     };
-    entries.into_iter().take(if options.timing { 2 } else { 1 }).map(|(name, value)| (name.to_owned(), value)).collect()
+    entries.into_iter().take(if has_timing { 2 } else { 1 }).map(|(name, value)| (name.to_owned(), value)).collect()
 }

@@ -128,6 +128,7 @@ impl Session {
         let seen = self.env.types.clone();
         let outcome = own::within(&seen, pin!(self.parse_message(name, sql, types))).await;
         self.count_server_error(outcome.as_ref().err());
+        self.log_error(outcome.as_ref().err(), sql);
         outcome.map_err(|error| redact::error(error, sql))
     }
 
@@ -355,6 +356,10 @@ impl Session {
     ) -> Result<()> {
         let types = self.env.types.clone();
         let outcome = own::within(&types, pin!(self.bind_message(portal, statement, formats, values, result_formats))).await;
+        if let Err(error) = &outcome {
+            let parsed = self.statements.get(statement).and_then(|prepared| prepared.parsed.as_ref());
+            self.log_error(Some(error), parsed.map_or("", Parsed::text));
+        }
         self.count_server_error(outcome.as_ref().err());
         outcome
     }
@@ -658,6 +663,7 @@ impl Session {
             let span = self.statement_span("");
             outcome = span.scope(pin!(self.commit())).await;
             self.record_outcome(span, "COMMIT", outcome.as_ref().err());
+            self.log_error(outcome.as_ref().err(), "");
             // The waits of this commit belong to no statement, and must not count for the next one.
             self.discard_measurements();
             self.end_activity(outcome.as_ref().err(), Instant::now());

@@ -1,14 +1,15 @@
 //! Run-time settings: SET, SHOW, RESET, `pg_settings`.
 //!
-//! One table says of every setting its default, its kind and whether clients are told of changes. What only advises PostgreSQL is taken, with a notice (`advice.rs`).
+//! One table says of every setting its default, its kind and whether clients are told of changes. Hints for PostgreSQL's planner and storage are accepted, with a notice (`advice.rs`).
 //! Its other settings that have no meaning here are refused like unknown ones, except the few that every driver sets: those accept the values that change nothing.
 
 mod advice;
+mod context;
 mod date_style;
 mod export;
 mod identity;
 mod presets;
-mod privileged;
+mod reporting;
 mod state;
 mod upkeep;
 mod values;
@@ -19,12 +20,13 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 pub use advice::{ADVICE, is_advice, is_listed};
+pub(super) use context::{check_clause, check_removal, check_set, check_store, is_stored_by_superusers};
 pub(super) use export::ExportedSettings;
 pub use identity::{Identity, Role};
 pub use presets::PRESETS;
-pub use privileged::must_be_allowed;
+pub use reporting::REPORTING;
+pub(super) use reporting::{Reporting, Severity, StatementKind};
 use rustc_hash::FxHashMap;
-pub use upkeep::refuse_of_server;
 pub(super) use values::{boolean, identifier_list, millis};
 use values::{invalid, kibibytes, normalise, read_only, show_blocks, show_kibibytes, show_millis};
 
@@ -134,6 +136,7 @@ pub const SERVER_VERSION: &str = "15.0";
 
 /// All settings, by lower-case name.
 pub const SETTINGS: &[Setting] = &[
+    s("allow_system_table_mods", "off", Kind::Fixed, "Always off: the system catalogs cannot be altered."),
     r("application_name", "", Kind::Text, "The client's label in pg_stat_activity and in the audit log."),
     s("array_nulls", "on", Kind::Fixed, "Takes an unquoted NULL in an array's text for a null element."),
     s("autovacuum", "on", Kind::Bool, "Has tables analyzed by themselves after changes."),
@@ -173,16 +176,16 @@ pub const SETTINGS: &[Setting] = &[
         Kind::Enum(&["debug5", "debug4", "debug3", "debug2", "debug1", "log", "info", "notice", "warning", "error"]),
         "Notices below this severity are withheld from the client.",
     ),
-    s("cron.database_name", "postgres", Kind::Text, "Accepted for compatibility: pg_cron works in every database."),
+    s("cron.database_name", "postgres", Kind::ReadOnly, "The session's database: each database has its own pg_cron jobs."),
     s("cron.enable_superuser_jobs", "on", Kind::Bool, "If off, pg_cron neither schedules nor runs jobs of superusers."),
-    s("cron.host", "localhost", Kind::Text, "Accepted for compatibility: pg_cron's jobs open no connection."),
+    s("cron.host", "localhost", Kind::Only(&["localhost", ""]), "Always localhost: pg_cron's jobs run within the cluster."),
     s("cron.launch_active_jobs", "on", Kind::Bool, "If off, pg_cron runs no job."),
     s("cron.log_run", "on", Kind::Bool, "Records each run in cron.job_run_details."),
     s("cron.log_statement", "off", Kind::Bool, "Writes the command of each run to the node's log."),
     s("cron.match_dom_and_dow", "off", Kind::Bool, "If on, a day must match both day fields of every schedule."),
     s("cron.max_running_jobs", "32", Kind::ReadOnly, "How many jobs of pg_cron each node runs at once."),
     s("cron.timezone", "GMT", Kind::Text, "The time zone of pg_cron's schedules."),
-    s("cron.use_background_workers", "off", Kind::Bool, "Accepted for compatibility: pg_cron's jobs open no connection."),
+    s("cron.use_background_workers", "on", Kind::Fixed, "Always on: pg_cron's jobs open no connection, so login rules do not apply."),
     s("cursor_tuple_fraction", "0.1", Kind::Real(0.0, 1.0), "The share of its rows for which the query of a cursor is planned."),
     r("DateStyle", "ISO, MDY", Kind::Text, "Output style of dates, and the field order assumed for ambiguous input."),
     s(
@@ -247,7 +250,7 @@ pub const SETTINGS: &[Setting] = &[
         "Off makes vector searches exact: they use no hnsw or ivfflat index. Other indexes are used anyway.",
     ),
     s("escape_string_warning", "on", Kind::Bool, "Warns of backslashes in ordinary strings."),
-    s("event_triggers", "on", Kind::Bool, "If off, which only superusers may set, no event trigger fires."),
+    s("event_triggers", "on", Kind::Bool, "If off, no event trigger fires."),
     s(
         "extra_float_digits",
         "1",
@@ -283,7 +286,12 @@ pub const SETTINGS: &[Setting] = &[
     s("lc_collate", "C", Kind::ReadOnly, "The database's locale that decides how text sorts."),
     s("lc_ctype", "C.UTF-8", Kind::ReadOnly, "The database's locale that decides what is a letter, and its upper and lower case."),
     s("lc_messages", "C", Kind::Only(&["c", "en_us.utf-8", ""]), "Messages are always in English."),
-    s("lc_monetary", "C", Kind::Only(&["c", "en_us.utf-8", ""]), "Money is always written in the style of the C locale."),
+    s(
+        "lc_monetary",
+        "C",
+        Kind::Only(&["c", "en_us.utf-8", ""]),
+        "With en_US.UTF-8, L in to_char is a dollar sign. Both locales write money alike.",
+    ),
     s("lc_numeric", "C", Kind::Only(&["c", "en_us.utf-8", ""]), "to_char always uses the separators of the C locale."),
     s("lc_time", "C", Kind::Only(&["c", "en_us.utf-8", ""]), "to_char always uses English names of days and months."),
     s("lo_compat_privileges", "off", Kind::Bool, "Leaves out the checks of privileges on large objects, of which there are none."),
@@ -300,6 +308,12 @@ pub const SETTINGS: &[Setting] = &[
     s("max_connections", "100", Kind::ReadOnly, "How many clients this node admits at a time."),
     s("max_identifier_length", "63", Kind::ReadOnly, "Longer names are truncated to this many bytes."),
     s("max_index_keys", "32", Kind::ReadOnly, "Limit on the columns of one index, as reported to tools."),
+    s(
+        "max_slot_wal_keep_size",
+        "-1",
+        Kind::Int(-1, i32::MAX as i64),
+        "Changes that a replication slot may hold back before it is given up; -1: as many as the disks take.",
+    ),
     s("max_statements_per_second", "0", Kind::Int(0, 1_000_000), "Statements of the role that start in a second on a node; 0: no limit."),
     s("node_id", "0", Kind::ReadOnly, "Shows the id of the node that serves this session."),
     s(
@@ -327,7 +341,7 @@ pub const SETTINGS: &[Setting] = &[
         "session_replication_role",
         "origin",
         Kind::Enum(&["origin", "replica", "local"]),
-        "Under replica, which only superusers may set, foreign keys are not enforced, and only REPLICA and ALWAYS triggers fire.",
+        "Under replica, foreign keys are not enforced, and only REPLICA and ALWAYS triggers fire.",
     ),
     s("ssl_renegotiation_limit", "0", Kind::Int(0, 0), "Always 0: TLS sessions are not renegotiated. Older drivers set it."),
     r("standard_conforming_strings", "on", Kind::Fixed, "Always on: a backslash escapes only in E'...' strings."),
@@ -389,7 +403,7 @@ pub fn definition(name: &str) -> Option<&'static Setting> {
 /// All settings with a definition, in the order in which they are listed: that of their names, whatever their case.
 pub fn listed() -> &'static [&'static Setting] {
     static LISTED: LazyLock<Vec<&'static Setting>> = LazyLock::new(|| {
-        let mut all: Vec<_> = SETTINGS.iter().chain(PRESETS).chain(ADVICE).collect();
+        let mut all: Vec<_> = SETTINGS.iter().chain(PRESETS).chain(REPORTING).chain(ADVICE).collect();
         all.sort_by_key(|setting| setting.name.to_ascii_lowercase());
         all
     });
@@ -555,9 +569,9 @@ impl Settings {
         &self.ready
     }
 
-    /// `log_min_duration_statement`; `None`: off.
-    pub fn log_min_duration(&self) -> Option<Duration> {
-        self.values.get("log_min_duration_statement").and_then(|value| millis(value)).map(Duration::from_millis)
+    /// `max_slot_wal_keep_size` in bytes; `None`: no limit.
+    pub fn slot_bytes_max(&self) -> Option<u64> {
+        u64::try_from(kibibytes(self.values.get("max_slot_wal_keep_size")?)?).ok().map(|kib| kib << 10)
     }
 
     /// `transaction_timeout`; `None`: off.
@@ -591,11 +605,17 @@ impl Settings {
         removed
     }
 
+    /// The name under which a setting is kept. A custom one keeps the case in which it was first set.
+    pub(super) fn canonical_name(&self, name: &str) -> String {
+        let custom = || self.values.keys().map(String::as_str).find(|known| known.eq_ignore_ascii_case(name));
+        definition(name).map_or_else(|| custom().unwrap_or(name), |def| def.name).to_owned()
+    }
+
     /// The value of a setting.
     pub fn get(&self, name: &str) -> Result<String> {
         match definition(name) {
             Some(def) => Ok(self.value(def)),
-            None => self.values.get(name).cloned().ok_or_else(|| unknown(name)),
+            None => self.values.get(name).or_else(|| self.values.get(&self.canonical_name(name))).cloned().ok_or_else(|| unknown(name)),
         }
     }
 
@@ -620,8 +640,9 @@ impl Settings {
                     format!("invalid value for parameter \"{name}\": \"{value}\""),
                 ));
             }
-            self.put(name, value.to_owned());
-            return Ok(name.to_owned());
+            let name = self.canonical_name(name);
+            self.put(&name, value.to_owned());
+            return Ok(name);
         };
         let value = match def.name {
             "DateStyle" => {
@@ -643,6 +664,8 @@ impl Settings {
     pub fn reset(&mut self, name: &str) -> Result<String> {
         let Some(def) = definition(name) else {
             // As in PostgreSQL, a custom setting that was set once is there for good, and empty.
+            let name = self.canonical_name(name);
+            let name = name.as_str();
             match self.start.get(name).cloned() {
                 Some(value) => self.put(name, value),
                 None if self.values.contains_key(name) => self.put(name, String::new()),
@@ -738,7 +761,7 @@ mod tests {
 
     #[test]
     fn definitions_are_found_in_any_case() {
-        for setting in SETTINGS.iter().chain(PRESETS).chain(ADVICE) {
+        for setting in SETTINGS.iter().chain(PRESETS).chain(REPORTING).chain(ADVICE) {
             for name in [setting.name.to_owned(), setting.name.to_ascii_uppercase(), setting.name.to_ascii_lowercase()] {
                 assert_eq!(definition(&name).map(|found| found.name), Some(setting.name));
             }

@@ -372,7 +372,7 @@ impl Session {
 
     /// The time that an `AS OF SYSTEM TIME` expression means: a timestamp, a negative interval, or decimal HLC nanoseconds.
     pub(super) async fn system_time(&mut self, expr: &ast::Expr) -> Result<Timestamp> {
-        self.check_history_access()?;
+        self.check_history_access().await?;
         let invalid = |text: &str| {
             let message = format!("AS OF SYSTEM TIME: invalid time \"{text}\"");
             SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message)

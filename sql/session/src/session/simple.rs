@@ -97,7 +97,10 @@ impl Session {
         }
         let (template, known) = self.db.plans.templates.find(sql, &self.env.plan_environment);
         let by_template = match (&template, &known) {
-            (Some(template), Found::Plan(plan)) => pin!(self.run_template(template, plan, sink)).await?,
+            (Some(template), Found::Plan(plan)) => {
+                self.log_statement(&plan.statement.statement, sql);
+                pin!(self.run_template(template, plan, sink)).await?
+            }
             _ => false,
         };
         if !by_template {
@@ -107,7 +110,10 @@ impl Session {
                 sink.empty().await?;
             }
             let by_template = match (&statements[..], &template, &known) {
-                ([one], Some(template), Found::Again | Found::Plan(_)) => Box::pin(self.run_again(template, one, sink)).await?,
+                ([one], Some(template), Found::Again | Found::Plan(_)) => {
+                    self.log_statement(&one.statement, sql);
+                    Box::pin(self.run_again(template, one, sink)).await?
+                }
                 _ => false,
             };
             if !by_template {

@@ -59,6 +59,7 @@ impl Session {
     pub(super) fn end_message(&mut self, source: &str, error: Option<&SqlError>) {
         let now = Instant::now();
         self.db.service_levels.statements.record(now.duration_since(self.env.functions.statistics.message_started));
+        self.log_error(error, source);
         self.end_measuring(source, error, now);
         self.end_activity(error, now);
     }

@@ -10,25 +10,17 @@ use crate::rights::settings::{self, StoredSetting};
 
 impl DdlRun<'_> {
     pub(super) fn change_setting(&mut self, of: &SettingOf, name: Option<&str>, value: Option<&SettingValue>) -> Result<()> {
-        // The session has looked at the value, and filled it in where it is its own.
+        // The session has checked the value and the right to this setting, and filled in `FROM CURRENT`.
         let value = match value {
             Some(SettingValue::Text(value)) => Some(value.clone()),
             Some(SettingValue::Current) => return Err(SqlError::internal("a setting from nowhere")),
             None => None,
         };
         let superuser = self.rights().is_superuser();
-        if let Some(name) = name.filter(|name| !superuser && settings::is_limit(name)) {
-            return Err(refused(format!("permission denied to set parameter \"{name}\"")));
-        }
-        if let Some(name) = name.filter(|name| name.eq_ignore_ascii_case("max_catalog_staleness") && !matches!(of, SettingOf::System)) {
-            return Err(SqlError::new(
-                SqlState::CANT_CHANGE_RUNTIME_PARAM,
-                format!("parameter \"{name}\" can only be set with ALTER SYSTEM"),
-            ));
-        }
+        let analyzer = self.analyzer;
         let change = |all: &mut Vec<StoredSetting>, database: Option<Oid>| match name {
             Some(name) => settings::change(all, database, name, value.clone()),
-            None => all.retain(|setting| setting.database != database || (!superuser && settings::is_limit(&setting.name))),
+            None => all.retain(|setting| setting.database != database || (!superuser && analyzer.is_stored_by_superusers(&setting.name))),
         };
         match of {
             SettingOf::System | SettingOf::Role(None, None) => {

@@ -604,6 +604,7 @@ impl Host for BlockHost<'_> {
 
     async fn say(&mut self, severity: &'static str, notice: SqlError) -> Result<()> {
         let session = &mut *self.session;
+        session.log_message(severity, &notice);
         let level = session.env.settings.get("client_min_messages").unwrap_or_default();
         if !is_shown(severity, &level) {
             return Ok(());

@@ -13,10 +13,12 @@ use crate::catalog::descriptor::Oid;
 use crate::error::{SqlError, SqlState};
 use crate::exec::SpillArea;
 use crate::exec::monitor::SessionMonitor;
-use crate::front::Parsed;
+use crate::front::{self, Parsed};
 use crate::functions::SessionView;
 use crate::session::extended::Statement;
 use crate::session::plan_cache::Planned;
+use crate::session::settings::Reporting;
+use crate::session::statement_log::LockWatch;
 use crate::session::{Database, Session, redact};
 use crate::system_catalog::report::{StatementKey, nanos};
 
@@ -42,6 +44,11 @@ struct Execution {
     planned: Option<Arc<Planned>>,
     /// It fetches more rows of a portal, and is no new call.
     is_resumed: bool,
+    /// It is neither a query nor a change of rows.
+    is_utility: bool,
+    /// `log_statement` has logged it.
+    is_logged: bool,
+    lock_watch: Option<LockWatch>,
     rows: u64,
     retries: u64,
     deadlocks: u64,
@@ -59,6 +66,8 @@ struct Outcome<'e> {
     /// When its message began, in microseconds since 2000-01-01 UTC.
     started_micros: i64,
     error: Option<&'e SqlError>,
+    /// The next statement sees the statistics that this one has read.
+    keeps_reports: bool,
 }
 
 impl Outcome<'_> {
@@ -88,7 +97,9 @@ impl Execution {
 
     /// Also drops the reports that the statement has read.
     fn add_to_database(&self, pending: &mut Pending, outcome: &Outcome<'_>) {
-        pending.snapshots.clear();
+        if !outcome.keeps_reports {
+            pending.snapshots.clear();
+        }
         let counts = &mut pending.database;
         counts.active_nanos += outcome.nanos;
         counts.idle_in_transaction_nanos += outcome.idle_nanos;
@@ -112,8 +123,8 @@ impl Drop for LockTimer {
 pub struct SessionStatistics {
     pub(super) db: Arc<Database>,
     pub(super) slot: Arc<Slot>,
-    /// `log_min_duration_statement`; `None`: off.
-    pub log_min_duration: Option<Duration>,
+    /// What the session's settings ask to be logged and counted.
+    pub(in crate::session) reporting: Reporting,
     /// When the client's current or last message began to run.
     pub message_started: Instant,
     current: Execution,
@@ -136,7 +147,7 @@ impl SessionStatistics {
         SessionStatistics {
             db: db.clone(),
             slot: db.roster.statistics.open_slot(pid, role, database),
-            log_min_duration: None,
+            reporting: Reporting::default(),
             message_started: Instant::now(),
             current: Execution::default(),
             trips_counted: 0,
@@ -176,6 +187,11 @@ impl SessionStatistics {
     /// The client's Execute message goes on with a portal that has begun before.
     pub fn note_resumed(&mut self) {
         self.current.is_resumed = true;
+    }
+
+    /// Whether the running statement is one of the client that has not been logged. It counts as logged afterwards.
+    pub(in crate::session) fn claim_log_line(&mut self) -> bool {
+        self.current.started.is_some() && !std::mem::replace(&mut self.current.is_logged, true)
     }
 
     /// The execution that has ended, with its waits for locks.
@@ -239,8 +255,14 @@ impl SessionStatistics {
 impl Session {
     /// A message of the client begins to run. Trips and waits of its Parse and Bind count for it.
     pub(in crate::session) fn begin_measuring(&mut self, now: Instant) {
-        let statistics = &mut self.env.functions.statistics;
-        (statistics.message_started, statistics.current.started, statistics.current.role) = (now, Some(now), self.env.role);
+        self.env.functions.statistics.message_started = now;
+        self.start_execution(now);
+    }
+
+    fn start_execution(&mut self, now: Instant) {
+        self.env.functions.statistics.current.lock_watch = self.watch_locks();
+        let current = &mut self.env.functions.statistics.current;
+        (current.started, current.role) = (Some(now), self.env.role);
     }
 
     /// The next statement of the message begins, and the one before it has succeeded.
@@ -248,10 +270,13 @@ impl Session {
         if self.env.functions.statistics.current.range.is_some() {
             let now = Instant::now();
             self.end_measuring(parsed.source.text(), None, now);
-            let current = &mut self.env.functions.statistics.current;
-            (current.started, current.role) = (Some(now), self.env.role);
+            self.start_execution(now);
         }
-        self.env.functions.statistics.current.range = Some(parsed.range.clone());
+        let current = &mut self.env.functions.statistics.current;
+        current.range = Some(parsed.range.clone());
+        current.is_utility =
+            !matches!(parsed.statement, front::Statement::Query { .. } | front::Statement::Dml(_) | front::Statement::Execute { .. });
+        self.log_statement(&parsed.statement, parsed.text());
     }
 
     /// The running statement, unless a routine or a block has started what runs now.
@@ -297,27 +322,54 @@ impl Session {
     pub(in crate::session) fn end_measuring(&mut self, source: &str, error: Option<&SqlError>, now: Instant) {
         self.collect_waits(false);
         let statistics = &mut self.env.functions.statistics;
-        let ended = statistics.take_execution();
+        let mut ended = statistics.take_execution();
+        drop(ended.lock_watch.take());
         let Some(started) = ended.started else { return };
         let elapsed = now.duration_since(started);
         let idle_nanos = statistics.idle_in_transaction_since.map_or(0, |since| nanos(started.duration_since(since)));
-        let outcome = Outcome { nanos: nanos(elapsed), idle_nanos, started_micros: self.env.statement_micros, error };
-        statistics.idle_in_transaction_since = self.txn.as_ref().is_some_and(|txn| txn.explicit).then_some(now);
+        let is_in_block = self.txn.as_ref().is_some_and(|txn| txn.explicit);
+        let keeps_reports = is_in_block && statistics.reporting.caches_statistics;
+        let outcome = Outcome { nanos: nanos(elapsed), idle_nanos, started_micros: self.env.statement_micros, error, keeps_reports };
+        statistics.idle_in_transaction_since = is_in_block.then_some(now);
         // A text that does not parse may be anything, a password too.
         if ended.range.is_none() && ended.planned.is_none() {
             return ended.add_to_database(&mut statistics.slot.pending.lock(), &outcome);
         }
         let sent = ended.range.clone().and_then(|range| source.get(range)).unwrap_or(source);
         let text = ended.prepared.as_ref().and_then(|statement| statement.parsed.as_ref()).map_or(sent, Parsed::text);
-        let query_id = statistics.record(&ended, text, &outcome, &self.env.view);
+        let query_id = if statistics.reporting.tracks_statements && (statistics.reporting.tracks_utility || !ended.is_utility) {
+            statistics.record(&ended, text, &outcome, &self.env.view)
+        } else {
+            ended.add_to_database(&mut statistics.slot.pending.lock(), &outcome);
+            0
+        };
         statistics.drain_if_due();
-        if statistics.log_min_duration.is_some_and(|threshold| elapsed >= threshold) {
-            self.log_slow_statement(&ended, (sent, query_id), elapsed, error);
+        self.log_end(&ended, (sent, query_id), elapsed, error);
+    }
+
+    /// Logs a statement that has ended, under `log_lock_waits`, `log_min_duration_statement` and `log_duration`.
+    fn log_end(&self, ended: &Execution, (text, query_id): (&str, i64), elapsed: Duration, error: Option<&SqlError>) {
+        let reporting = &self.env.functions.statistics.reporting;
+        if reporting.min_lock_wait.is_some_and(|threshold| ended.contention >= threshold) {
+            self.log_execution("waited for locks", ended, (Some(text), query_id), elapsed, error);
+        }
+        if reporting.min_duration.is_some_and(|threshold| elapsed >= threshold) {
+            self.log_execution("slow statement", ended, (Some(text), query_id), elapsed, error);
+        } else if reporting.logs_durations {
+            self.log_execution("statement duration", ended, (None, query_id), elapsed, error);
         }
     }
 
     /// Names and the text are JSON strings in the log, so they cannot forge a line.
-    fn log_slow_statement(&self, ended: &Execution, (text, query_id): (&str, i64), elapsed: Duration, error: Option<&SqlError>) {
+    fn log_execution(
+        &self,
+        what: &str,
+        ended: &Execution,
+        (text, query_id): (Option<&str>, i64),
+        elapsed: Duration,
+        error: Option<&SqlError>,
+    ) {
+        let statement = text.map(|text| redact::shown(text, LOGGED_BYTES_MAX));
         tracing::info!(
             duration_ms = elapsed.as_micros() as f64 / 1e3,
             contention_ms = ended.contention.as_micros() as f64 / 1e3,
@@ -329,8 +381,8 @@ impl Session {
             user = %self.env.view.session_user,
             database = %self.env.view.database,
             query_id,
-            statement = %redact::shown(text, LOGGED_BYTES_MAX),
-            "slow statement"
+            statement = statement.as_deref(),
+            "{what}"
         );
     }
 }

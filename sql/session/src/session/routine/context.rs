@@ -24,6 +24,8 @@ pub(super) struct Outside {
     is_definer: bool,
     fixed_release: Option<crate::types::release::Release>,
     identity: Option<Identity>,
+    /// The transaction's mode, if the routine has a `SET` clause for it.
+    read_only: Option<bool>,
     /// Name, value, and the value that the end of the transaction would have restored.
     settings: Vec<(String, String, Option<String>)>,
 }
@@ -73,6 +75,7 @@ impl Session {
             fixed_release,
             is_definer: routines.is_definer,
             identity: None,
+            read_only: None,
             settings: vec![],
         };
         if routine.options.security_definer || !routine.options.settings.is_empty() {
@@ -94,7 +97,10 @@ impl Session {
             self.env.refresh();
         }
         for (name, value) in &routine.options.settings {
-            if !matches!(name.as_str(), "role" | "session_authorization") {
+            let name = &self.env.settings.canonical_name(name);
+            if name == "transaction_read_only" {
+                outside.read_only = Some(self.transaction().read_only);
+            } else if !matches!(name.as_str(), "role" | "session_authorization") {
                 let before = self.env.settings.get(name).unwrap_or_default();
                 outside.settings.push((name.clone(), before, self.local_settings.get(name).cloned()));
             }
@@ -110,6 +116,10 @@ impl Session {
         routines.frozen_snapshot = outside.frozen_snapshot;
         outside.catalog_at.into_iter().for_each(|before| self.forget_older_catalog(before));
         let Some(identity) = outside.identity else { return };
+        if let Some((txn, read_only)) = self.txn.as_mut().zip(outside.read_only) {
+            txn.read_only = read_only;
+            self.show_modes();
+        }
         for (name, before, local) in outside.settings.into_iter().rev() {
             // A SET without LOCAL in the body has removed the entry, and outlasts the call.
             if self.local_settings.remove(&name).is_some() {

@@ -1,4 +1,4 @@
-//! PostgreSQL's settings that advise its planner, its memory, its upkeep and its log. Programs set them, and here nothing asks for them:
+//! PostgreSQL's settings that are hints for its planner and its storage. Programs set them, and here nothing asks for them:
 //! a value is checked, kept and shown, and whoever sets one is told that it has no effect.
 
 use super::{Kind, Setting, s};
@@ -8,10 +8,7 @@ const PLANNER: &str = "Advice to PostgreSQL's planner; without effect here.";
 const MEMORY: &str = "Advice on PostgreSQL's memory and disks; without effect here.";
 const PARALLEL: &str = "Advice on PostgreSQL's parallel workers; without effect here.";
 const UPKEEP: &str = "Advice on PostgreSQL's upkeep of tables; without effect here.";
-const LOG: &str = "What PostgreSQL writes into its log; without effect here.";
 
-const LEVELS: Kind =
-    Kind::Enum(&["debug5", "debug4", "debug3", "debug2", "debug1", "info", "notice", "warning", "error", "log", "fatal", "panic"]);
 const COST: Kind = Kind::Real(0.0, f64::MAX);
 const COST_OR_NEVER: Kind = Kind::Real(-1.0, f64::MAX);
 const AGE: Kind = Kind::Int(0, 2_000_000_000);
@@ -21,9 +18,7 @@ const COUNT: i64 = i32::MAX as i64;
 
 /// The settings, by name.
 pub const ADVICE: &[Setting] = &[
-    s("allow_system_table_mods", "off", Kind::Bool, UPKEEP),
     s("backend_flush_after", "0", Kind::Blocks(0, 256), MEMORY),
-    s("compute_query_id", "auto", Kind::Enum(&["auto", "on", "off", "regress"]), LOG),
     s("constraint_exclusion", "partition", Kind::Enum(&["partition", "on", "off"]), PLANNER),
     s("cpu_index_tuple_cost", "0.005", COST, PLANNER),
     s("cpu_operator_cost", "0.0025", COST, PLANNER),
@@ -67,18 +62,6 @@ pub const ADVICE: &[Setting] = &[
     s("jit_inline_above_cost", "500000", COST_OR_NEVER, PLANNER),
     s("jit_optimize_above_cost", "500000", COST_OR_NEVER, PLANNER),
     s("join_collapse_limit", "8", Kind::Int(1, COUNT), PLANNER),
-    s("log_duration", "off", Kind::Bool, LOG),
-    s("log_error_verbosity", "default", Kind::Enum(&["terse", "default", "verbose"]), LOG),
-    s("log_executor_stats", "off", Kind::Bool, LOG),
-    s("log_lock_failures", "off", Kind::Bool, LOG),
-    s("log_lock_waits", "off", Kind::Bool, LOG),
-    s("log_min_error_statement", "error", LEVELS, LOG),
-    s("log_min_messages", "warning", LEVELS, LOG),
-    s("log_parser_stats", "off", Kind::Bool, LOG),
-    s("log_planner_stats", "off", Kind::Bool, LOG),
-    s("log_statement", "none", Kind::Enum(&["none", "ddl", "mod", "all"]), LOG),
-    s("log_statement_stats", "off", Kind::Bool, LOG),
-    s("log_temp_files", "-1", Kind::Int(-1, COUNT), LOG),
     s("maintenance_io_concurrency", "10", Kind::Int(0, 1000), MEMORY),
     s("maintenance_work_mem", "65536", Kind::Kibibytes(1024, COUNT), MEMORY),
     s("max_parallel_maintenance_workers", "2", WORKERS, PARALLEL),
@@ -94,12 +77,7 @@ pub const ADVICE: &[Setting] = &[
     s("random_page_cost", "4", COST, PLANNER),
     s("recursive_worktable_factor", "10", Kind::Real(0.001, 1_000_000.0), PLANNER),
     s("seq_page_cost", "1", COST, PLANNER),
-    s("stats_fetch_consistency", "cache", Kind::Enum(&["none", "cache", "snapshot"]), LOG),
     s("temp_buffers", "1024", Kind::Blocks(100, 1_073_741_823), MEMORY),
-    s("track_activities", "on", Kind::Bool, LOG),
-    s("track_counts", "on", Kind::Bool, LOG),
-    s("track_functions", "none", Kind::Enum(&["none", "pl", "all"]), LOG),
-    s("track_io_timing", "off", Kind::Bool, LOG),
     s("vacuum_buffer_usage_limit", "2048", Kind::Kibibytes(0, 16_777_216), UPKEEP),
     s("vacuum_cost_delay", "0", Kind::Millis, UPKEEP),
     s("vacuum_cost_limit", "200", Kind::Int(1, 10_000), UPKEEP),
@@ -111,7 +89,7 @@ pub const ADVICE: &[Setting] = &[
     s("vacuum_truncate", "on", Kind::Bool, UPKEEP),
 ];
 
-/// The advice that PostgreSQL 15 lacks. It can be set at every release.
+/// The settings that PostgreSQL 15 lacks. They can be set at every release.
 const SINCE_16: [&str; 9] = [
     "debug_parallel_query",
     "enable_distinct_reordering",

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
-use super::{Kind, Setting, Settings, definition, kibibytes, millis, refuse_of_server, value_of};
+use super::{Kind, Setting, Settings, definition, kibibytes, millis, value_of};
 use crate::system_catalog::extras::{SettingInfo, SettingState};
 
 /// What PostgreSQL says of a setting.
@@ -28,6 +28,11 @@ fn facts(name: &str) -> Option<Facts> {
     FACTS.get(name).copied()
 }
 
+/// A setting's context in PostgreSQL 15, if it has that setting.
+pub(super) fn postgresql_context(name: &str) -> Option<&'static str> {
+    facts(name).map(|facts| facts.context)
+}
+
 /// The unit of a value that is given without one.
 pub(super) fn unit(def: &Setting) -> Option<&'static str> {
     match def.kind {
@@ -47,6 +52,7 @@ pub(super) fn in_base_unit(def: &Setting, shown: String) -> String {
     let number = match unit(def) {
         Some("ms") => millis(&shown).map(|ms| ms.to_string()),
         Some("kB") => kibibytes(&shown).map(|kib| kib.to_string()),
+        Some("MB") => kibibytes(&shown).map(|kib| kib.saturating_add(512).div_euclid(1024).to_string()),
         Some("8kB") => kibibytes(&shown).map(|kib| (kib / 8).to_string()),
         _ => None,
     };
@@ -89,16 +95,6 @@ impl Setting {
             read_only: matches!(self.kind, Kind::ReadOnly),
         }
     }
-
-    /// Who can change it, and when, in PostgreSQL's words.
-    fn context(&self) -> &'static str {
-        match self.kind {
-            Kind::ReadOnly if facts(self.name).is_some_and(|facts| facts.context == "postmaster") => "postmaster",
-            Kind::ReadOnly => "internal",
-            _ if refuse_of_server(self.name).is_err() => "sighup",
-            _ => "user",
-        }
-    }
 }
 
 impl Settings {
@@ -124,6 +120,6 @@ impl Settings {
             _ => info.bounds.map(|(low, high)| (low.to_string(), high.to_string())),
         };
         let category = facts(def.name).map_or("Customized Options", |facts| facts.category);
-        SettingState { value, reset: in_base_unit(def, reset), source, category, context: def.context(), bounds }
+        SettingState { value, reset: in_base_unit(def, reset), source, category, context: def.context().name(), bounds }
     }
 }

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Settings, definition, millis};
-use crate::error::{Result, SqlError, SqlState};
+use super::{Settings, millis};
 use crate::rights::settings::is_limit;
 use crate::statistics::DEFAULT_TARGET;
 
@@ -16,12 +15,9 @@ const OF_SERVER: [&str; 5] = [
     "autovacuum_naptime",
 ];
 
-/// `55P02` for a setting that is not a session's.
-pub fn refuse_of_server(name: &str) -> Result<()> {
-    match definition(name).filter(|def| OF_SERVER.contains(&def.name) || def.name.starts_with("cron.") || is_limit(def.name)) {
-        Some(def) => Err(SqlError::new(SqlState::CANT_CHANGE_RUNTIME_PARAM, format!("parameter \"{}\" cannot be changed now", def.name))),
-        None => Ok(()),
-    }
+/// Whether the server reads this setting from what is stored, and no session has its own value.
+pub(super) fn is_of_server(name: &str) -> bool {
+    OF_SERVER.contains(&name) || name.starts_with("cron.") || is_limit(name)
 }
 
 impl Settings {
@@ -38,6 +34,7 @@ impl Settings {
 
 #[cfg(test)]
 mod tests {
+    use super::super::check_set;
     use super::*;
 
     #[test]
@@ -45,9 +42,9 @@ mod tests {
         let settings = Settings::default();
         for name in OF_SERVER {
             settings.get(name).unwrap();
-            assert_eq!(refuse_of_server(name).unwrap_err().message, format!("parameter \"{name}\" cannot be changed now"));
+            assert_eq!(check_set(name, true).unwrap_err().message, format!("parameter \"{name}\" cannot be changed now"));
         }
-        refuse_of_server("work_mem").unwrap();
+        check_set("work_mem", false).unwrap();
         assert_eq!(settings.get("autovacuum_naptime").unwrap(), "1min");
         assert_eq!((settings.millis("autovacuum_naptime"), settings.statistics_target()), (Duration::from_secs(60), 100));
     }

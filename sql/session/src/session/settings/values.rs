@@ -59,6 +59,7 @@ pub(super) fn normalise(def: &Setting, value: &str) -> Result<String> {
             Ok(match state::unit(def) {
                 Some("ms") if number > 0 => show_millis(number.unsigned_abs()),
                 Some("kB") if number > 0 => show_kibibytes(number),
+                Some("MB") if number > 0 => show_kibibytes(number << 10),
                 _ => number.to_string(),
             })
         }
