@@ -42,7 +42,7 @@ file_tests! {
     properties queue ranges rare_conversions record_types regression repartitioned_joins rewritten_forms rights
     routine_dependencies routine_names_and_modifiers routines routines_in_indexes row_changed_once
     row_in savepoints schema search sequences settings_within_statements shapes small_conversions sort_operators sql_json_names stored
-    stored_collations strings subqueries subquery_operators system_columns table_options table_statistics tablefunc templates
+    stored_collations strings subqueries subquery_operators system_columns table_options table_statistics tablefunc templates setting_rights names_and_places transaction_modes
     temporary_routines triggers triggers_and_keys triggers_catalog triggers_order triggers_reentrant type_collations user_casts
     user_operators user_text_search volatile_sources volume whole_rows write_targets
 }

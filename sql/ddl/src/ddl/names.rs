@@ -46,7 +46,7 @@ impl DdlRun<'_> {
     pub(super) async fn creation_target(&mut self, name: &ast::ObjectName, persistence: Persistence) -> Result<(Oid, String)> {
         let (schema, last) = self.split_name(name)?;
         let own = self.temporary_schema().map(|oid| self.schema_name(oid));
-        let in_temporary = schema.as_ref().is_some_and(|s| s == "pg_temp" || Some(s) == own.as_ref());
+        let in_temporary = schema.as_ref().map_or_else(|| self.creates_temporary(), |s| s == "pg_temp" || Some(s) == own.as_ref());
         if in_temporary || persistence == Persistence::Temporary {
             if schema.is_some() && !in_temporary {
                 let message = "cannot create temporary relation in non-temporary schema";
@@ -67,7 +67,17 @@ impl DdlRun<'_> {
         Ok((oid, last))
     }
 
-    /// Where objects go whose names say no schema.
+    /// Whether objects whose names say no schema are temporary: `search_path` names `pg_temp` before any schema that exists.
+    pub(super) fn creates_temporary(&self) -> bool {
+        let is_temporary = |name: &String| name.starts_with("pg_temp");
+        let exists = |name: &String| self.catalog().schema_named(self.database, name).is_some();
+        // The effective path begins with the temporary schema also if the setting does not name it. `CREATE SCHEMA` puts another first.
+        let effective = self.search_path.iter().find(|name| *name != "pg_catalog" && (is_temporary(name) || exists(name)));
+        effective.is_some_and(is_temporary)
+            && self.analyzer.named_search_path().iter().find(|name| is_temporary(name) || exists(name)).is_some_and(is_temporary)
+    }
+
+    /// Where other objects go whose names say no schema.
     pub(super) fn creation_schema(&self) -> Result<Oid> {
         let mut schemas = self.search_path.iter().filter_map(|s| self.catalog().schema_named(self.database, s));
         let first = schemas.find(|oid| *oid != PG_CATALOG_OID && Some(*oid) != self.temporary_schema());

@@ -148,9 +148,10 @@ fn unique_rowid(ctx: &EvalContext<'_>) -> Datum {
 /// Schemas of the search path that exist. `pg_catalog` is in every path, but unless the user put it there it counts only when asked for.
 fn schemas<'c>(ctx: &'c EvalContext<'_>, implicit: bool) -> Vec<&'c str> {
     let session = ctx.session;
-    let named = session.settings.get("search_path").is_some_and(|s| s.contains("pg_catalog"));
+    let is_named = |schema: &str| session.settings.get("search_path").is_some_and(|s| s.contains(schema));
+    let named = is_named("pg_catalog");
     // Nor does the schema of temporary objects.
-    let path = session.search_path.iter().map(String::as_str).filter(|s| implicit || !s.starts_with("pg_temp_"));
+    let path = session.search_path.iter().map(String::as_str).filter(|s| implicit || !s.starts_with("pg_temp_") || is_named("pg_temp"));
     let mut all: Vec<&str> = path.filter(|s| (named || implicit || *s != "pg_catalog") && ctx.catalog.schema_oid(s).is_some()).collect();
     if implicit && !all.contains(&"pg_catalog") {
         all.insert(0, "pg_catalog");

@@ -235,10 +235,15 @@ impl KnowsTypes for Lookup {
     }
 
     fn find_type(&self, schema: Option<&str>, name: &str) -> Option<DataType> {
-        match schema {
-            Some(schema) => self.view.type_named(schema, name),
-            None => self.view.search_path.iter().find_map(|schema| self.view.type_named(schema, name)),
+        if let Some(schema) = schema {
+            return self.view.type_named(schema, name);
         }
+        let found = self.view.search_path.iter().find_map(|schema| self.view.type_named(schema, name))?;
+        let Some(extension) = found.extension().filter(|_| !found.needs_extension()) else { return Some(found) };
+        // PostgreSQL has `citext` and `hstore` only in their extension's schema. So a user's type in an earlier schema comes first.
+        let home = self.extension_schema(extension).map(|(schema, _)| schema);
+        let earlier = self.view.search_path.iter().take_while(|schema| Some(*schema) != home.as_ref());
+        earlier.filter_map(|schema| self.view.type_named(schema, name)).find(|ty| ty.is_own()).or(Some(found))
     }
 }
 

@@ -114,7 +114,7 @@ impl DdlRun<'_> {
     /// Where a new object of this name would go, and whether the role may create there.
     pub(in crate::ddl) fn may_create(&self, name: &ast::ObjectName, persistence: Persistence) -> Result<()> {
         let (schema, _) = self.split_name(name)?;
-        if persistence == Persistence::Temporary || schema.as_deref() == Some("pg_temp") {
+        if persistence == Persistence::Temporary || schema.as_deref().map_or_else(|| self.creates_temporary(), |name| name == "pg_temp") {
             let Some(database) = self.catalog().databases.get(&self.database) else { return Ok(()) };
             if self.rights().on_database(database, Privileges::TEMPORARY).is_empty() {
                 return Err(refused(format!("permission denied to create temporary tables in database \"{}\"", database.name)));

@@ -157,6 +157,9 @@ impl DdlRun<'_> {
             if named == "pg_temp" && !self.is_temporary_schema(schema) {
                 return Err(SqlError::unsupported("a temporary multirange type over a permanent range type"));
             }
+            if self.schema_oid(&named)? != schema {
+                return Err(SqlError::unsupported("a multirange type in another schema than its range type"));
+            }
         }
         Ok(last_name(value))
     }

@@ -2,6 +2,7 @@
 //! follow from the order of its steps rather than from any rule.
 
 use crate::error::{Result, SqlError, SqlState};
+use crate::functions::EvalContext;
 use crate::functions::args::{Entry, err, f8, i8, numeric, s, text, txt};
 use crate::functions::numeric::num;
 use crate::types::release::Release;
@@ -43,6 +44,8 @@ struct Template {
     multi: Option<usize>,
     roman: bool,
     exponent: bool,
+    /// The locale's currency symbol, if it has one.
+    currency: Option<char>,
 }
 
 fn syntax<T>(message: &str) -> Result<T> {
@@ -131,7 +134,7 @@ fn keyword(t: &mut Template, word: &str, lower: bool) -> Result<Node> {
             Node::Point
         }
         "," | "G" => Node::Group,
-        "L" | "C" => Node::Currency,
+        "L" => Node::Currency,
         "FM" => {
             t.fill = true;
             Node::Nothing
@@ -351,7 +354,7 @@ impl Writer<'_> {
                     self.out.push(' ');
                 }
             }
-            Node::Currency => self.out.push(' '),
+            Node::Currency => self.out.push(self.t.currency.unwrap_or(' ')),
             Node::Minus => {
                 if self.negative {
                     self.out.push('-');
@@ -426,8 +429,15 @@ fn scientific(n: &Numeric, t: &Template) -> Result<String> {
 }
 
 /// `to_char(numeric, template)`.
-fn format(n: &Numeric, template: &str) -> Result<String> {
-    let t = parse(template)?;
+/// A template for output under the session's `lc_monetary`, which is `C` or `en_US.UTF-8`.
+fn parse_for(context: &EvalContext<'_>, template: &Datum) -> Result<Template> {
+    let mut t = parse(text(template)?)?;
+    let is_american = || context.session.settings.get("lc_monetary").is_some_and(|locale| locale.eq_ignore_ascii_case("en_US.UTF-8"));
+    t.currency = (t.nodes.contains(&Node::Currency) && is_american()).then_some('$');
+    Ok(t)
+}
+
+fn format(n: &Numeric, t: Template) -> Result<String> {
     if t.exponent {
         return scientific(n, &t);
     }
@@ -439,8 +449,7 @@ fn format(n: &Numeric, template: &str) -> Result<String> {
 }
 
 /// The same of a floating-point number, of which no more digits are shown than its type is sure of.
-fn format_float(v: f64, sure: usize, template: &str) -> Result<String> {
-    let mut t = parse(template)?;
+fn format_float(v: f64, sure: usize, mut t: Template) -> Result<String> {
     if t.exponent {
         return Ok(scientific_float(v, &t));
     }
@@ -686,14 +695,13 @@ fn read(input: &str, template: &str, release: Release) -> Result<Datum> {
 }
 
 pub(super) const ENTRIES: &[Entry] = &[
-    s("numeric_to_char", |_, x| format(numeric(&x[0])?, text(&x[1])?).map(txt)),
-    s("int4_to_char", |_, x| {
-        let (n, template) = (i8(&x[0])?, text(&x[1])?);
-        let t = parse(template)?;
-        if t.exponent { Ok(txt(scientific_float(n as f64, &t))) } else { format(&Numeric::from(n), template).map(txt) }
+    s("numeric_to_char", |c, x| format(numeric(&x[0])?, parse_for(c, &x[1])?).map(txt)),
+    s("int4_to_char", |c, x| {
+        let (n, t) = (i8(&x[0])?, parse_for(c, &x[1])?);
+        if t.exponent { Ok(txt(scientific_float(n as f64, &t))) } else { format(&Numeric::from(n), t).map(txt) }
     }),
-    s("int8_to_char", |_, x| format(&Numeric::from(i8(&x[0])?), text(&x[1])?).map(txt)),
-    s("float4_to_char", |_, x| format_float(super::super::args::f4(&x[0])?.into(), 6, text(&x[1])?).map(txt)),
-    s("float8_to_char", |_, x| format_float(f8(&x[0])?, 15, text(&x[1])?).map(txt)),
+    s("int8_to_char", |c, x| format(&Numeric::from(i8(&x[0])?), parse_for(c, &x[1])?).map(txt)),
+    s("float4_to_char", |c, x| format_float(super::super::args::f4(&x[0])?.into(), 6, parse_for(c, &x[1])?).map(txt)),
+    s("float8_to_char", |c, x| format_float(f8(&x[0])?, 15, parse_for(c, &x[1])?).map(txt)),
     s("numeric_to_number", |c, x| read(text(&x[0])?, text(&x[1])?, c.session.release())),
 ];

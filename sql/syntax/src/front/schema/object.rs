@@ -183,5 +183,6 @@ pub(super) fn comment(r: &mut Reader<'_>) -> Result<Ddl> {
 /// `IS 'text'` or `IS NULL`.
 fn comment_text(r: &mut Reader<'_>) -> Result<Option<String>> {
     r.expect(&["is"])?;
-    if r.accept(&["null"]) { Ok(None) } else { r.string().map(Some) }
+    // An empty comment removes the old one, as NULL does.
+    if r.accept(&["null"]) { Ok(None) } else { r.string().map(|text| Some(text).filter(|text| !text.is_empty())) }
 }
