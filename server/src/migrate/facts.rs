@@ -43,7 +43,8 @@ const STORED_SETTINGS: &str = "SELECT CASE WHEN setrole <> 0 THEN pg_get_userbyi
     FROM pg_db_role_setting WHERE setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database())) ORDER BY 2";
 
 /// The server's settings that change the results of statements, each with whether the session shows the server's own value.
-const SERVER_SETTINGS: &str = "BEGIN; RESET ALL; SELECT name, setting, source NOT IN ('user', 'database user', 'client') FROM pg_catalog.pg_settings \
+const SERVER_SETTINGS: &str = "BEGIN; RESET ALL; SET statement_timeout = 0; \
+    SELECT name, setting, source NOT IN ('user', 'database user', 'client') FROM pg_catalog.pg_settings \
     WHERE name IN ('TimeZone', 'DateStyle', 'IntervalStyle', 'search_path', 'default_text_search_config', 'standard_conforming_strings', \
     'bytea_output', 'extra_float_digits', 'array_nulls', 'transform_null_equals') AND source NOT IN ('database', 'global'); ROLLBACK";
 
