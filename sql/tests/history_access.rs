@@ -41,6 +41,10 @@ fn naming_a_time_is_a_right() {
             ("alter database defaultdb owner to app", "2"),
         ] {
             root.all(change).await;
+            // A read in the past obeys the newest catalog that its gateway knows, and looks for a newer one before it refuses.
+            if outcome == "42501" {
+                app.all("select from v").await;
+            }
             for read in &reads {
                 assert_eq!(answer(&mut app, read).await, outcome, "{change}: {read}");
             }
@@ -65,7 +69,7 @@ fn a_snapshot_can_be_imported_while_its_exporter_is_open() {
     simulated(async {
         let gateways = Gateways::start(3).await;
         let (mut root, mut app) = with_narrowed_view(&gateways).await;
-        let mut exporter = gateways.client_as(2, "app", "defaultdb").await;
+        let mut exporter = gateways.client_as(1, "app", "defaultdb").await;
         let name = exporter.run("begin isolation level repeatable read; select pg_export_snapshot()").await.unwrap().concat().concat();
         root.all("delete from t").await;
         let import =

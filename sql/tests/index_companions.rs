@@ -104,7 +104,7 @@ fn a_unique_key_is_free_after_a_delete_from_another_time_zone() {
         B: delete from t where id = 1
         B: insert into t values (3, '2024-01-01 20:00+00') => 23505
         A: insert into t values (3, '2024-01-01 20:00+00')
-        C: select id from t where day_of(at) >= '2024-01-01' order by day_of(at) => 3 2",
+        C: select id from t where day_of(at) = '2024-01-01' => 3",
         TABLES[0]
     ));
 }

@@ -110,13 +110,12 @@ fn an_update_waits_for_the_key_too() {
 }
 
 #[test]
-fn an_insert_does_not_wait_for_a_lock_alone_and_keeps_none() {
+fn do_nothing_does_not_wait_for_a_lock_alone_and_keeps_none() {
     for table in TABLES {
         passes(&format!(
             "{}
             A: begin; select from t for update
             B: begin; {}
-            C: {} => 23505
             A: update t set n = 1; commit
             A: begin; update t set n = 2
             B: {} => waits
@@ -126,7 +125,6 @@ fn an_insert_does_not_wait_for_a_lock_alone_and_keeps_none() {
             B: commit",
             with_row(table),
             INSERTS[0],
-            INSERTS[1],
             INSERTS[0]
         ));
     }

@@ -12,6 +12,7 @@ use meridian_clock::Timestamp;
 use parking_lot::Mutex;
 
 use super::Session;
+use super::upkeep::present_catalog;
 use crate::catalog::descriptor::Oid;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::uses;
@@ -59,9 +60,14 @@ impl Session {
         may_read_history(&self.db.catalog.latest(), self.env.connected, self.env.role)
     }
 
+    /// The same after a look at the present catalog, if the known one refuses. A role that has the right needs no other region.
+    async fn may_read_history_now(&mut self) -> Result<bool> {
+        Ok(self.may_read_history() || may_read_history(&*present_catalog(&self.db).await?, self.env.connected, self.env.role))
+    }
+
     /// `42501` unless the session's role may name a time.
-    pub(super) fn check_history_access(&self) -> Result<()> {
-        if self.may_read_history() {
+    pub(super) async fn check_history_access(&mut self) -> Result<()> {
+        if self.may_read_history_now().await? {
             return Ok(());
         }
         Err(refused("permission denied to read the database at a past time")
@@ -80,7 +86,10 @@ impl Session {
 
     /// Fails unless the role may import the snapshot with this name.
     pub(super) async fn check_snapshot_access(&mut self, name: &str) -> Result<()> {
-        if self.may_read_history() || self.cancel.run(self.db.roster.has_export(name, self.env.connected)).await? {
+        if self.may_read_history()
+            || self.cancel.run(self.db.roster.has_export(name, self.env.connected)).await?
+            || self.may_read_history_now().await?
+        {
             return Ok(());
         }
         Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, format!("invalid snapshot identifier: \"{name}\""))

@@ -178,9 +178,8 @@ impl<'t> Filling<'t> {
 
     /// The key of the row that an entry is of.
     fn row_of(&self, (key, value): &(Key, Bytes)) -> Result<Key> {
-        let mut values = Vec::with_capacity(self.row.width);
-        self.row.read(key, value, &mut values)?;
-        self.writer.layouts[0].key_of_values(&values)
+        let damaged = || SqlError::new(SqlState::DATA_CORRUPTED, format!("an entry of index \"{}\" is damaged", self.index.name));
+        self.layout().row_of_entry((key, value), &self.row, &self.writer.layouts[0]).ok_or_else(damaged)
     }
 }
 

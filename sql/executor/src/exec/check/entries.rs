@@ -11,7 +11,6 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use meridian_storage::Key;
-use meridian_storage::encoding::{Order, read_bytes};
 
 use super::finding::{Damage, Problem};
 use super::table::{CheckedTable, Pages};
@@ -67,18 +66,7 @@ impl EntriesPass {
 
     /// The key of the row that a stored entry points to. `None`: the entry cannot be decoded.
     fn row_of(&self, key: &[u8], value: &[u8]) -> Option<Key> {
-        if self.layout.terms.is_empty() {
-            let mut primary = Vec::new();
-            self.row_reader.read(key, value, &mut primary).ok()?;
-            return self.table.primary.key_of_values(&primary).ok().filter(|_| !primary.iter().any(Datum::is_null));
-        }
-        let mut rest = key.get(self.layout.prefix.len()..)?;
-        for part in &self.layout.keys {
-            value::decode_key(&mut rest, part.ty, part.descending).ok()?;
-        }
-        // One byte says which key column the term belongs to.
-        let (_, row) = read_bytes(rest.get(1..)?, Order::Ascending).ok()?;
-        self.table.primary.key_of_encoded(row).ok()
+        self.layout.row_of_entry((key, value), &self.row_reader, &self.table.primary)
     }
 
     /// Whether two values of one entry decode to the same columns. A NULL may be stored or left out, for example.

@@ -350,6 +350,10 @@ impl TableWriter {
         owned.dedup();
         let changing = key_owners::changing(owned.iter().map(|(row, _)| row.clone()).collect(), ChangedSince::Snapshot, cx).await?;
         owned.retain(|(row, _)| changing.binary_search(row).is_err());
+        if cx.txn.is_strict() {
+            // It would depend on what it has read of such a key before the wait.
+            key_owners::wait_for_writers(changing, cx).await?;
+        }
         // Without a lock: two who leave a row alone and then want it FOR UPDATE would wait for each other. A strict commit looks whether it is still there.
         let got =
             cx.get(owned.iter().map(|(_, key)| Get { key: (*key).clone(), columns: Columns::Existence, lock: None }).collect()).await?;

@@ -15,6 +15,7 @@ mod wire;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use meridian_storage::encoding::{Order, read_bytes};
 use meridian_storage::row::{ColumnValue, RowReader};
 use meridian_txn::api::Columns;
 use serde::{Deserialize, Serialize};
@@ -275,6 +276,22 @@ impl IndexLayout {
             }
         }
         Ok(keys)
+    }
+
+    /// The key of the row that an entry points to. `reader` reads the columns of `primary`. `None`: the entry cannot be decoded.
+    pub fn row_of_entry(&self, (key, value): (&[u8], &[u8]), reader: &EntryReader, primary: &IndexLayout) -> Option<Bytes> {
+        if self.terms.is_empty() {
+            let mut values = Vec::with_capacity(reader.width);
+            reader.read(key, value, &mut values).ok()?;
+            return primary.key_of_values(&values).ok().filter(|_| !values.iter().any(Datum::is_null));
+        }
+        let mut rest = key.get(self.prefix.len()..)?;
+        for part in &self.keys {
+            value::decode_key(&mut rest, part.ty, part.descending).ok()?;
+        }
+        // One byte says which key column the term belongs to.
+        let (_, row) = read_bytes(rest.get(1..)?, Order::Ascending).ok()?;
+        primary.key_of_encoded(row).ok()
     }
 
     /// The key of the entry whose key columns have these values (in key order, none NULL), for a unique index.
