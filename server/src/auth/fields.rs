@@ -8,6 +8,9 @@ use std::path::Path;
 use meridian_sql::error::SqlError;
 use meridian_sql::regexp;
 
+/// The longest name that is matched against a regular expression. It has room for any email address.
+const MATCHED_BYTES_MAX: usize = 256;
+
 /// Files within files.
 const DEPTH_MAX: usize = 10;
 
@@ -37,9 +40,14 @@ impl Value {
         compiled.map(drop).map_err(|error| pattern_error(pattern, &error))
     }
 
-    /// Whether the value is this name, or a regular expression that matches a part of it. An error: the expression is invalid or too complex.
+    /// Whether the value is this name, or a regular expression that matches a part of it.
+    /// An error: the name is too long, or the expression too complex.
     pub fn matches(&self, name: &str) -> Result<bool, String> {
         let Some(pattern) = self.pattern() else { return Ok(self.text == name) };
+        // Nothing cancels a search before the login, and with back-references its time grows much faster than the name.
+        if name.len() > MATCHED_BYTES_MAX {
+            return Err(format!("a name of more than {MATCHED_BYTES_MAX} bytes is not matched against \"{pattern}\""));
+        }
         let compiled = regexp::compile(pattern, regexp::Options::default());
         compiled.and_then(|compiled| compiled.is_match(name)).map_err(|error| pattern_error(pattern, &error))
     }

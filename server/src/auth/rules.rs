@@ -402,7 +402,8 @@ mod tests {
     fn a_pattern_that_cannot_be_decided_admits_no_client() {
         let rules = rules("host all /^(a*)*\\1b$ all reject\nhost all all all md5");
         assert_eq!(met(&rules, "app", "shop", "10.1.2.3", true), Some(2));
-        assert_eq!(met(&rules, &"a".repeat(60), "shop", "10.1.2.3", true), None);
+        assert_eq!(met(&rules, &"a".repeat(60), "shop", "10.1.2.3", true), Some(2));
+        assert_eq!(met(&rules, &"a".repeat(300), "shop", "10.1.2.3", true), None);
     }
 
     #[test]
