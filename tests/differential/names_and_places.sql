@@ -1,5 +1,6 @@
 -- With pg_temp first in the search path, new objects are temporary.
 set search_path = missing, pg_temp, public;
+select current_schema() ~ '^pg_temp';
 create table first_scratch (a serial primary key);
 create table second_scratch as select 1 as a;
 create view scratch_view as select * from first_scratch;
@@ -32,3 +33,18 @@ select to_char(12, 'C99'), to_char(12, 'L99'), to_number('x12', 'C99');
 
 -- Refused: the multirange type would be in the range type's schema.
 create type elsewhere as range (subtype = int, multirange_type_name = inside.many_elsewhere);
+
+-- Only well-formed tags are left out of a document, and so are scripts and style sheets.
+select to_tsvector('simple', '<a href="x" foo bar <b>baz</b> x < y and z > w'), to_tsvector('simple', 'if a<b, then c>d');
+select to_tsvector('simple', '<myns:foo-bar_baz.blurfl>one</myns:foo> <i <b> two <br/> <?xml v="\">"?> <!DOCTYPE html> <!-- no --> <_a>three');
+select to_tsvector('simple', 'a <script>b c</script> d <STYLE type="x">e <i>f</i> </style> g <script/> h');
+
+-- Refused: equal values with different weights or prefix flags would have different keys.
+create table asked (q tsquery unique);
+create table also_asked (q tsquery);
+insert into asked values ('b');
+insert into also_asked values ('a:*');
+create unique index on also_asked ((q::text));
+update asked set q = 'b:A';
+insert into asked values ('a:*');
+create unique index on also_asked (q);

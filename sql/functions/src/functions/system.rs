@@ -153,6 +153,11 @@ fn schemas<'c>(ctx: &'c EvalContext<'_>, implicit: bool) -> Vec<&'c str> {
     // Nor does the schema of temporary objects.
     let path = session.search_path.iter().map(String::as_str).filter(|s| implicit || !s.starts_with("pg_temp_") || is_named("pg_temp"));
     let mut all: Vec<&str> = path.filter(|s| (named || implicit || *s != "pg_catalog") && ctx.catalog.schema_oid(s).is_some()).collect();
+    // New objects go to `pg_temp` if it comes first, also while the session has no such schema yet.
+    let mut before_others = session.search_path.iter().take_while(|s| (!named && *s == "pg_catalog") || !all.contains(&s.as_str()));
+    if before_others.any(|s| s == "pg_temp") {
+        all.insert(usize::from(all.first() == Some(&"pg_catalog")), "pg_temp");
+    }
     if implicit && !all.contains(&"pg_catalog") {
         all.insert(0, "pg_catalog");
     }

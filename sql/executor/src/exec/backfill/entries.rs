@@ -158,6 +158,9 @@ impl Filling<'_> {
     /// A plan that returns the indexed columns of the indexed rows, and the layout for those. `None`: only the gateway can compute the entries.
     fn indexed_rows(&self, checks: &RowChecks) -> Option<(Plan, WireLayout)> {
         let (columns, layout, predicate) = (&self.table.columns, self.layout(), self.predicate(checks));
+        if layout.unique && layout.keys.iter().any(|key| crate::exec::dml::unique_values::needs_check(columns[key.ordinal].ty)) {
+            return None;
+        }
         let held: Vec<usize> = (0..columns.len()).filter(|at| layout.holds(columns[*at].id)).collect();
         let wire = layout.to_wire(&held)?;
         let of_held = rows_of(&self.writer.relation, held.iter().map(|at| columns[*at].id).collect(), None).ok()?;

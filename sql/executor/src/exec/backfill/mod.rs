@@ -44,6 +44,7 @@ use super::{Operator, cancel, fk};
 use crate::catalog::descriptor::{IndexDescriptor, RelationDescriptor, TableDescriptor};
 use crate::catalog::partition::{holder, index_name};
 use crate::error::{Result, SqlError, SqlState};
+use crate::exec::dml::unique_values;
 use crate::plan::expr::Expr;
 use crate::plan::node::{Derived, Extent, Node, OutputColumn, Plan, RowChecks, RowLock, Scan, within_partitions};
 use crate::types::Datum;
@@ -139,6 +140,9 @@ impl<'t> Filling<'t> {
                 wanted.iter().zip(read).for_each(|(at, datum)| row[*at] = datum.clone());
                 let row = if all { self.indexed_row(&row, checks, calls, cx).await? } else { Some(Cow::Borrowed(&row[..])) };
                 let Some(row) = row else { continue };
+                if layout.unique {
+                    layout.keys.iter().try_for_each(|key| unique_values::check_key(&row[key.ordinal]))?;
+                }
                 if layout.terms.is_empty() {
                     sorter.push_entry(layout, &row)?;
                     continue;
@@ -319,7 +323,9 @@ async fn entries_of(filling: &Filling<'_>, rows: &[Vec<Datum>], checks: &RowChec
         let Some(row) = filling.indexed_row(row, checks, calls, cx).await? else { continue };
         let mut of_row = Vec::with_capacity(1);
         filling.writer.put_entries(filling.at, &row, true, &mut of_row)?;
-        entries.push((fk::values_of(filling.table, &unique_columns, &row), of_row));
+        let values = fk::values_of(filling.table, &unique_columns, &row);
+        values.iter().try_for_each(unique_values::check_key)?;
+        entries.push((values, of_row));
         // Terms of long texts take their time.
         cx.cancel.go_on().await?;
     }

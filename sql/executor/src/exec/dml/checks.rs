@@ -104,6 +104,7 @@ fn must_be_complete(relation: &RelationDescriptor, row: &[Datum], cx: &ExecConte
         if matches!(datum, Datum::Null) && (column.not_null || column.refuses_null() && !cx.state.triggers.is_internal) {
             return Err(is_null(relation, &column.name, row, cx));
         }
+        super::unique_values::check_column(table, column.id, datum)?;
     }
     Ok(())
 }

@@ -32,6 +32,7 @@ mod row_by_row;
 pub(crate) mod row_writer;
 mod sorted_writes;
 mod stream_markers;
+pub(super) mod unique_values;
 pub mod update;
 mod update_locks;
 pub mod writer;

@@ -156,26 +156,60 @@ fn number(text: &str) -> Option<(Kind, usize)> {
     Some((kind, end))
 }
 
-/// `<b class="x">`, `</b>`, `<!-- … -->`
+/// `<b class="x">`, `</b>`, `<br/>`, `<!-- … -->`, `<?xml …>`, `<!DOCTYPE …>`
 fn tag(text: &str) -> Option<usize> {
-    let inner = text.strip_prefix('<')?;
-    if let Some(comment) = inner.strip_prefix("!--") {
+    if let Some(comment) = text.strip_prefix("<!--") {
         return comment.find("-->").map(|end| end + 7);
     }
-    let name = inner.strip_prefix(['/', '?', '!']).unwrap_or(inner);
-    if !name.starts_with(|c: char| c.is_ascii_alphabetic()) {
-        return None;
-    }
+    let declaration = ["<?x", "<!D", "<!d"].into_iter().find_map(|start| text.strip_prefix(start));
+    let rest = match declaration {
+        Some(rest) => rest,
+        None => {
+            let rest = &text[tag_start(text)?.len()..];
+            if rest.starts_with("/>") {
+                return Some(text.len() - rest.len() + 2);
+            }
+            Some(rest).filter(|rest| rest.starts_with(ends_tag_name))?
+        }
+    };
+    attributes(rest).map(|length| text.len() - rest.len() + length)
+}
+
+/// `<b` or `</b`
+fn tag_start(text: &str) -> Option<&str> {
+    let inner = text.strip_prefix('<')?;
+    let name = inner.strip_prefix('/').unwrap_or(inner);
+    let may_begin = name.starts_with(|c: char| c.is_ascii_alphabetic()) || inner.starts_with([':', '_']);
+    let length = count(name, |c| is_word(c) || matches!(c, ':' | '_' | '.' | '-'));
+    may_begin.then(|| &text[..text.len() - name.len() + length])
+}
+
+fn ends_tag_name(c: char) -> bool {
+    c == '>' || c.is_whitespace()
+}
+
+/// The rest of a tag, with its `>`. Outside quotes only a few signs may stand in it; with any other, the text is no tag.
+fn attributes(text: &str) -> Option<usize> {
     let mut quote = None;
-    for (i, c) in text.char_indices() {
+    let mut chars = text.char_indices();
+    while let Some((i, c)) = chars.next() {
         match (c, quote) {
-            (c, Some(q)) if c == q => quote = None,
+            ('\\', Some(_)) => _ = chars.next(),
+            (c, Some(open)) => quote = Some(open).filter(|open| *open != c),
             ('"' | '\'', None) => quote = Some(c),
             ('>', None) => return Some(i + 1),
-            _ => {}
+            (c, None) if c.is_ascii_alphanumeric() || c.is_whitespace() || "=-_#/:.&?%~".contains(c) => {}
+            (_, None) => return None,
         }
     }
     None
+}
+
+/// Whether the text begins a script or a style sheet (true), or ends one (false). What stands in those has no words.
+fn switches_code(text: &str) -> Option<bool> {
+    let start = tag_start(text).filter(|start| text[start.len()..].starts_with(ends_tag_name))?;
+    let switches = [("<script", true), ("<style", true), ("</script", false), ("</style", false)];
+    switches.into_iter().find(|(name, _)| name.eq_ignore_ascii_case(start)).map(|(_, begins)| begins)
 }
 
 fn entity(text: &str) -> Option<usize> {
@@ -219,9 +253,14 @@ fn compound(text: &str) -> Option<usize> {
 pub(super) fn tokens<'a, E>(text: &'a str, take: &mut dyn FnMut(Token<'a>) -> Result<(), E>) -> Result<(), E> {
     let (mut at, mut blank) = (0, 0);
     let mut after_protocol = false;
+    let mut is_in_code = false;
     while let Some(c) = text[at..].chars().next() {
         let rest = &text[at..];
-        let Some(found) = token(rest, c, after_protocol) else {
+        if c == '<' {
+            is_in_code = switches_code(rest).unwrap_or(is_in_code);
+        }
+        let found = if is_in_code && c != '<' { None } else { token(rest, c, after_protocol) };
+        let Some(found) = found else {
             at += c.len_utf8();
             continue;
         };

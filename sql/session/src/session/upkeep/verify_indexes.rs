@@ -1,7 +1,8 @@
 //! The migration that rebuilds indexes whose expressions an earlier release computed wrongly.
 //!
 //! Corrections of `NULLIF`, `IN` and some literals changed the values of a few expressions. So each index with an expression or a predicate is
-//! compared with its table once, after all nodes have the corrections. Version 11 repeats that for indexes that use regular expressions.
+//! compared with its table once, after all nodes have the corrections. Version 11 repeats that for indexes that use regular expressions
+//! or `to_tsvector`.
 //!
 //! ```text
 //!   public ── agrees ──────────────────────────────────────────▶ marked as verified
@@ -40,7 +41,7 @@ pub(super) const OF_VERSION_7: Migration = Migration { name: "expression indexes
 pub(super) const OF_REGULAR_EXPRESSIONS: Migration = Migration { name: "regular expressions of version 10", covers: may_use_pattern };
 
 /// What `bt_index_check` raises for an index that disagrees with its table.
-const INDEX_CORRUPTED: SqlState = SqlState::of("XX002");
+pub(super) const INDEX_CORRUPTED: SqlState = SqlState::of("XX002");
 /// The class of the errors of an expression that fails on a stored row. An index cannot have the right entry for such a row.
 const DATA_EXCEPTION: &str = "22";
 
@@ -71,9 +72,10 @@ pub(super) async fn verify_all(database: &Arc<Database>, run: &Run, catalog: &Ca
     Ok(failures)
 }
 
-/// Whether the index, or the body of a routine that it names, has a function or an operator that may take a regular expression.
+/// Whether the index, or the body of a routine that it names, has a function or an operator that may take a regular expression,
+/// or parses a document, whose tags version 10 read differently.
 fn may_use_pattern(catalog: &CatalogSnapshot, relation: &RelationDescriptor, index: &IndexDescriptor) -> bool {
-    const SIGNS: &[&str] = &["regex", "substring", "similar", "~"];
+    const SIGNS: &[&str] = &["regex", "substring", "similar", "~", "tsvector"];
     let has_sign = |text: &String| {
         let text = text.to_ascii_lowercase();
         SIGNS.iter().any(|sign| text.contains(sign))
@@ -133,7 +135,16 @@ async fn verify_or_rebuild(session: &mut Session, table: &RelationDescriptor, in
     if !index.needs_rebuild() && !found.as_ref().is_err_and(disagrees) {
         return found;
     }
-    let name = qualified_name(&catalog, table, index);
+    rebuild(session, &catalog, table, index).await
+}
+
+pub(super) async fn rebuild(
+    session: &mut Session,
+    catalog: &CatalogSnapshot,
+    table: &RelationDescriptor,
+    index: &IndexDescriptor,
+) -> Result<()> {
+    let name = qualified_name(catalog, table, index);
     tracing::warn!(table = table.name, index = name, "rebuilding an index that disagrees with its table");
     session.simple_query(&format!("REINDEX INDEX {name}"), &mut Discard).await
 }
