@@ -66,7 +66,7 @@ recorded_seeds! {
     snapshot_after_lock: SnapshotAfterLock, 2;
     moved_rows: MovedRows, 1;
     statement_snapshot: StatementSnapshot, 1;
-    constraint_point_reads: ConstraintPointReads, 20;
+    constraint_point_reads: ConstraintPointReads, 90;
     index_entry_owner: IndexEntryOwner, 4;
     nested_writes: NestedWrites, 1;
     exclusion_claims: ExclusionClaims, 46;

@@ -361,7 +361,7 @@ mod controls_of_regions {
 #[test]
 fn jobs_outlive_their_owners_and_need_their_fence() {
     let overrides = Overrides { sql: true, scenarios: Some(vec!["jobs".into()]), ..Overrides::default() };
-    assert_needs(meridian_clock::controls::Mechanism::JobFence, 7, overrides, "runs of a scheduled command do not overlap");
+    assert_needs(meridian_clock::controls::Mechanism::JobFence, 11, overrides, "runs of a scheduled command do not overlap");
 }
 
 #[cfg(debug_assertions)]
