@@ -70,7 +70,15 @@ fn a_snapshot_can_be_imported_while_its_exporter_is_open() {
         let gateways = Gateways::start(3).await;
         let (mut root, mut app) = with_narrowed_view(&gateways).await;
         let mut exporter = gateways.client_as(1, "app", "defaultdb").await;
-        let name = exporter.run("begin isolation level repeatable read; select pg_export_snapshot()").await.unwrap().concat().concat();
+        // Beside a user's routine, a statement calls the session's functions in another way.
+        root.run("create function one() returns int language plpgsql as 'begin return 1; end'").await.unwrap();
+        let name = exporter
+            .run("begin isolation level repeatable read; select pg_export_snapshot() where one() = 1")
+            .await
+            .unwrap()
+            .concat()
+            .concat();
+        tokio::time::sleep(Duration::from_millis(10)).await;
         root.all("delete from t").await;
         let import =
             |name: &str| format!("begin isolation level repeatable read; set transaction snapshot '{name}'; select count(*) from v");

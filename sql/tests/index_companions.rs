@@ -8,8 +8,7 @@ use crate::race_script::{needs, passes};
 const SETUP: &str = "S: create function day_of(at timestamptz) returns date immutable language plpgsql as 'begin return at::date; end'
     S: create function is_first(at timestamptz) returns bool immutable language plpgsql as 'begin return extract(day from at) = 1; end'
     A: set timezone = 'America/Los_Angeles'
-    B: set timezone = 'Asia/Tokyo'
-    C: set enable_seqscan = off";
+    B: set timezone = 'Asia/Tokyo'";
 const TABLES: [&str; 4] = [
     "create table t (id int primary key, at timestamptz, n int)",
     "create table t (id int, at timestamptz, n int)",

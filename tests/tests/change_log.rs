@@ -64,6 +64,7 @@ fn a_slot_is_given_up_for_its_size_and_not_for_its_age() -> Result<()> {
     at.run(&CREATE_SLOT.replace("'s'", "'young'"))?;
     at.run("ALTER SYSTEM SET max_slot_wal_keep_size = '1MB'")?;
     at.wait_for(&format!("SELECT string_agg(slot_name || ' ' || wal_status, ', ') FROM ({status}) slots"), "s lost, young reserved")?;
+    assert_eq!(at.ask("SELECT string_agg(slot_name, ' ') FROM pg_replication_slots WHERE safe_wal_size BETWEEN 1 AND 1 << 20")?, "young");
     ensure!(consume(at, &["--publication", "p"]).is_err_and(|error| error.to_string().contains("can no longer get changes")));
     Ok(())
 }

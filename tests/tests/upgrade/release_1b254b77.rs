@@ -76,13 +76,18 @@ fn the_upgrade_builds_index_companions_and_removes_orphaned_entries() -> Result<
     let options = unpack_store(RELEASE, "stopped", &scratch, sql_port)?;
     let server = Server::start_ready(options.clone())?;
     let in_zone = |zone: &str, statement: &str| sql(sql_port, &format!("SET timezone = '{zone}'; {statement}"));
-    let entries = || sql(sql_port, "SET enable_seqscan = off; SELECT count(*) FROM days WHERE day_of(at) = '2024-01-01'");
+    let entries = || sql(sql_port, "SELECT count(*) FROM days WHERE day_of(at) = '2024-01-01'");
     let ensure_entries = |count: &str| entries().and_then(|found| same(found.lines().last().unwrap_or_default(), count, "the entries"));
     sql(sql_port, "CREATE FUNCTION day_of(at timestamptz) RETURNS date IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN at::date; END'")?;
     sql(sql_port, "CREATE TABLE days (id int PRIMARY KEY, at timestamptz); CREATE INDEX ON days (day_of(at))")?;
     in_zone("UTC", "INSERT INTO days SELECT generate_series(1, 3000), '2024-01-01 20:00+00'")?;
     in_zone("Asia/Tokyo", "DELETE FROM days WHERE id <= 1000")?;
     ensure_entries("3000")?;
+    sql(sql_port, "CREATE TABLE moved (LIKE days INCLUDING ALL)")?;
+    in_zone("UTC", "INSERT INTO moved VALUES (1, '2024-01-01 20:00+00')")?;
+    in_zone("Asia/Tokyo", "UPDATE moved SET at = '2024-06-01 00:00+00'")?;
+    let stale = || sql(sql_port, "SELECT count(*) FROM moved WHERE day_of(at) = '2024-01-01'");
+    ensure!(stale()?.ends_with('1'));
     drop(server);
 
     let server = start_upgraded(options)?;
@@ -90,6 +95,7 @@ fn the_upgrade_builds_index_companions_and_removes_orphaned_entries() -> Result<
     let is_migrated =
         || entries().is_ok_and(|found| found.ends_with("2000")) && sql(sql_port, job).is_ok_and(|status| status == "succeeded");
     wait_until("the migration", LIMIT, is_migrated)?;
+    ensure!(stale()?.ends_with('0'), "the entry that an update has left is still there");
     in_zone("Asia/Tokyo", "DELETE FROM days WHERE id <= 2000")?;
     ensure_entries("1000")?;
     ensure_no_findings(&server)

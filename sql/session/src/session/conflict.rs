@@ -59,7 +59,7 @@ pub(super) fn explain(error: SqlError, catalog: &CatalogSnapshot) -> SqlError {
             let error = error.hint("Transactions that lock the same rows in the same order do not deadlock.");
             let sentence = |object: &str| format!("{detail}. This one waited for {object}.");
             match Place::find(catalog, &key, &[]) {
-                Some(place) => place.describe_in(error, sentence),
+                Some(place) => place.describe_in(error, |row| format!("{detail}. {row} is what this one waited for.")),
                 None => {
                     error.detail(super::locking::describe(catalog, &key).map_or_else(|| format!("{detail}."), |object| sentence(&object)))
                 }

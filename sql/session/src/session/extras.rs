@@ -51,8 +51,8 @@ impl SystemExtras for Extras {
         self.roster.everywhere(asking).await
     }
 
-    async fn replication_slots(&self) -> Result<Vec<SlotStatus>> {
-        super::logical_replication::slot_statuses(&*self.kv).await
+    async fn replication_slots(&self, catalog: &CatalogSnapshot) -> Result<Vec<SlotStatus>> {
+        super::logical_replication::slot_statuses(&*self.kv, catalog).await
     }
 
     async fn subscription_status(&self, subscription: Oid) -> Result<SubscriptionStatus> {

@@ -9,6 +9,8 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use meridian_clock::Timestamp;
+use meridian_storage::Version;
+use meridian_txn::api::TxnOptions;
 use parking_lot::Mutex;
 
 use super::Session;
@@ -65,9 +67,17 @@ impl Session {
         Ok(self.may_read_history() || may_read_history(&*present_catalog(&self.db).await?, self.env.connected, self.env.role))
     }
 
-    /// `42501` unless the session's role may name a time.
-    pub(super) async fn check_history_access(&mut self) -> Result<()> {
-        if self.may_read_history_now().await? {
+    /// Whether the name of the session's database belonged to another one at that time. Then `enter_former_database` checks the right.
+    async fn reads_former_database(&mut self, at: Timestamp) -> bool {
+        let mut txn = self.db.kv.begin(TxnOptions { read_only: true, as_of: Some(at), ..TxnOptions::default() });
+        let past = self.db.catalog.snapshot(txn.as_mut()).await;
+        txn.rollback().await;
+        past.is_ok_and(|past| !past.databases.contains_key(&self.env.connected) && past.database_named(&self.env.database).is_some())
+    }
+
+    /// `42501` unless the session's role may name the time `at`.
+    pub(super) async fn check_history_access(&mut self, at: Timestamp) -> Result<()> {
+        if self.may_read_history_now().await? || Box::pin(self.reads_former_database(at)).await {
             return Ok(());
         }
         Err(refused("permission denied to read the database at a past time")
@@ -86,6 +96,10 @@ impl Session {
 
     /// Fails unless the role may import the snapshot with this name.
     pub(super) async fn check_snapshot_access(&mut self, name: &str) -> Result<()> {
+        // A node of an older release cannot tell what it has exported.
+        if !self.db.kv.version().allows(Version::SNAPSHOT_TOKENS) {
+            return Ok(());
+        }
         if self.may_read_history()
             || self.cancel.run(self.db.roster.has_export(name, self.env.connected)).await?
             || self.may_read_history_now().await?

@@ -372,7 +372,11 @@ impl Session {
 
     /// The time that an `AS OF SYSTEM TIME` expression means: a timestamp, a negative interval, or decimal HLC nanoseconds.
     pub(super) async fn system_time(&mut self, expr: &ast::Expr) -> Result<Timestamp> {
-        self.check_history_access().await?;
+        let at = self.evaluate_system_time(expr).await?;
+        self.check_history_access(at).await.map(|()| at)
+    }
+
+    async fn evaluate_system_time(&mut self, expr: &ast::Expr) -> Result<Timestamp> {
         let invalid = |text: &str| {
             let message = format!("AS OF SYSTEM TIME: invalid time \"{text}\"");
             SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message)

@@ -221,7 +221,7 @@ pub trait SystemExtras: Send + Sync {
         Ok(vec![])
     }
     /// The replication slots of the cluster.
-    async fn replication_slots(&self) -> Result<Vec<SlotStatus>> {
+    async fn replication_slots(&self, _catalog: &CatalogSnapshot) -> Result<Vec<SlotStatus>> {
         Ok(vec![])
     }
     /// How far a subscription has come.

@@ -38,7 +38,7 @@ pub(super) async fn rows(cx: &Cx<'_>, table: &str) -> Result<Option<Vec<Row>>> {
             }
             rows
         }
-        "pg_replication_slots" => cx.extras.replication_slots().await?.iter().map(|status| slot_row(cx, status)).collect(),
+        "pg_replication_slots" => cx.extras.replication_slots(&cx.view.catalog).await?.iter().map(|status| slot_row(cx, status)).collect(),
         "pg_stat_replication" => sender_rows(cx).await?,
         _ => return Ok(None),
     }))
@@ -167,13 +167,19 @@ fn slot_row(cx: &Cx<'_>, status: &SlotStatus) -> Row {
     let SlotStatus { name, slot, pid, is_lost, .. } = status;
     let database = cx.view.catalog.databases.get(&slot.database).map(|database| &database.name);
     let mut row = row![name, "pgoutput", "logical", slot.database, database, false, pid.is_some(), *pid, (), ()];
-    row.extend(row![(!is_lost).then(|| lsn(status.restart)), lsn(slot.confirmed), if *is_lost { "lost" } else { "reserved" }, (), false]);
+    row.extend(row![
+        (!is_lost).then(|| lsn(status.restart)),
+        lsn(slot.confirmed),
+        if *is_lost { "lost" } else { "reserved" },
+        status.bytes_left,
+        false
+    ]);
     row
 }
 
 /// The sessions that stream from slots. A consumer's confirmed position stands for the three that PostgreSQL tells apart.
 async fn sender_rows(cx: &Cx<'_>) -> Result<Vec<Row>> {
-    let slots = cx.extras.replication_slots().await?;
+    let slots = cx.extras.replication_slots(&cx.view.catalog).await?;
     if slots.iter().all(|status| status.pid.is_none()) {
         return Ok(vec![]);
     }

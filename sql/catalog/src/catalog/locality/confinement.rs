@@ -68,6 +68,9 @@ pub fn take(parameters: &mut Vec<StorageOption>, database: &DatabaseDescriptor) 
 fn check_requirement(name: &str, value: &str, database: &DatabaseDescriptor) -> Result<()> {
     let regions = database.regions.as_ref();
     let (is_met, clause) = match name {
+        PLACEMENT if value == RESTRICTED && regions.is_none() => {
+            (false, "PRIMARY REGION …, ADD REGION … and PLACEMENT RESTRICTED".to_owned())
+        }
         PLACEMENT if value == RESTRICTED => (regions.is_some_and(|regions| regions.restricted), "PLACEMENT RESTRICTED".to_owned()),
         PRIMARY_REGION => (regions.is_some_and(|regions| regions.primary == value), format!("PRIMARY REGION {}", quote_ident(value))),
         DATABASE_CONSTRAINTS => {

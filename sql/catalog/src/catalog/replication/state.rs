@@ -145,6 +145,8 @@ pub struct SlotStatus {
     pub is_lost: bool,
     /// `restart_lsn`
     pub restart: u64,
+    /// `safe_wal_size`: the bytes that the log may still grow before the slot is given up. `None`: it is lost, or there is no limit.
+    pub bytes_left: Option<i64>,
 }
 
 /// A subscription as views show it.

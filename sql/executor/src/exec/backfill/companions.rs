@@ -14,8 +14,9 @@ use meridian_txn::api::{Columns, Expect, Get, Got, LockStrength, LockWait, Locki
 use rustc_hash::FxHashSet;
 
 use super::{Filling, lock_keys};
+use crate::catalog::companion::CompanionState;
 use crate::catalog::descriptor::RelationDescriptor;
-use crate::error::Result;
+use crate::error::{Result, SqlError, SqlState};
 use crate::exec::context::ExecContext;
 use crate::exec::dml::companions::{Companion, lock_values};
 use crate::exec::dml::writer::UniqueKeys;
@@ -37,6 +38,9 @@ struct Stored {
 }
 
 /// Adds the first entries in `span` to the companions of their rows. Returns what is left of the span.
+///
+/// # Errors
+/// `XX002` if a writer of an earlier release has left a second entry of a row. Nothing tells which of them is right.
 pub async fn build_companions(
     table: &Arc<RelationDescriptor>,
     index: u32,
@@ -107,6 +111,13 @@ async fn add_to_companions(filling: &Filling<'_>, entries: Vec<Stored>, known: &
             unlisted.into_iter().try_for_each(|stale| cx.delete(stale))?;
         } else if !unlisted.is_empty() {
             companion.suffixes.extend(unlisted.iter().map(|entry| Companion::suffix_of(entry).to_vec()));
+            if companion.suffixes.len() > 1
+                && filling.layout().terms.is_empty()
+                && filling.index.companion() == Some(CompanionState::Pending)
+            {
+                let message = format!("index \"{}\" has several entries for one row", filling.index.name);
+                return Err(SqlError::new(SqlState::of("XX002"), message));
+            }
             cx.put(key, companion.encode()?, Expect::AsRead)?;
         }
     }

@@ -147,6 +147,11 @@ impl TableWriter {
         Ok(())
     }
 
+    /// Whether the key of `entry`, with the value `stored`, belongs to the row that has the entries `old`, whose companion is not built yet.
+    pub(super) fn is_unlisted_entry_of(&self, old: &[Entry], entry: &Entry, stored: &[u8]) -> Result<bool> {
+        Ok(self.companions.contains(&entry.layout) && owner_of(self, &entry.key, stored)? == *primary_key(old)?)
+    }
+
     /// Replaces a row's entries in the layout `at` by those of its companion. Returns the computed ones that the row may have besides.
     fn use_companion(&self, entries: &mut Vec<Entry>, at: usize, known: &UniqueKeys) -> Result<Vec<Entry>> {
         let row = primary_key(entries)?.clone();

@@ -444,7 +444,9 @@ impl TableWriter {
     pub fn change(&self, old: &[Entry], row: &[Datum], new: Vec<Entry>, known: &mut UniqueKeys, cx: &mut ExecContext<'_>) -> Result<()> {
         for entry in new.iter().filter(|e| e.unique) {
             let stays = old.iter().any(|o| o.key == entry.key && (o.value == entry.value || !self.is_of_another_row(o, known)));
-            if !stays && matches!(known.get(&entry.key), Some(Some(_))) {
+            if let (false, Some(Some(stored))) = (stays, known.get(&entry.key))
+                && !self.is_unlisted_entry_of(old, entry, stored)?
+            {
                 return Err(self.violation(entry, row, cx));
             }
         }

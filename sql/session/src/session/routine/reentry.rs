@@ -136,6 +136,10 @@ impl ExecutorFunctions for Caller<'_> {
         self.session.env.functions.table_recorder(catalog, table)
     }
 
+    fn export_snapshot(&mut self, at: meridian_clock::Timestamp) -> Result<String> {
+        self.session.env.functions.export_snapshot(at)
+    }
+
     async fn emit_message(&mut self, args: &[Datum], txn: &mut dyn meridian_txn::api::KvTxn) -> Result<Datum> {
         self.session.env.functions.emit_message(args, txn).await
     }

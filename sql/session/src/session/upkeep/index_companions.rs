@@ -7,6 +7,7 @@ use meridian_sql_jobs::Run;
 
 use super::present_catalog;
 use super::upgrade::open_session;
+use super::verify_indexes::{INDEX_CORRUPTED, rebuild};
 use crate::catalog::companion::CompanionState;
 use crate::catalog::descriptor::{IndexDescriptor, IndexState, RelationDescriptor};
 use crate::catalog::snapshot::CatalogSnapshot;
@@ -32,7 +33,10 @@ pub(super) async fn build_all(database: &Arc<Database>, run: &Run) -> Result<()>
     let (catalog, mut outcome) = (present_catalog(database).await?, Ok(()));
     for (table, index) in outdated(&catalog) {
         let mut session = open_session(database, run, &catalog, table.database)?;
-        let built = own::within(&session.env.types.clone(), pin!(session.add_companion(table.id, index.id))).await;
+        let mut built = own::within(&session.env.types.clone(), pin!(session.add_companion(table.id, index.id))).await;
+        if built.as_ref().is_err_and(|error| error.code == INDEX_CORRUPTED) {
+            built = Box::pin(rebuild(&mut session, &catalog, table, index)).await;
+        }
         session.close().await;
         if let Err(error) = built {
             run.cancel_token().check()?;

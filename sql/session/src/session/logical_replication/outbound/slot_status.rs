@@ -11,6 +11,7 @@ use super::positions::{consumed_at, head, is_too_old};
 use super::slots::{is_temporary, lock_name};
 use crate::catalog::replication::log::{self, Head, is_lsn};
 use crate::catalog::replication::state::{self, Slot, SlotStatus};
+use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::Result;
 use crate::session::Database;
 
@@ -39,8 +40,8 @@ async fn lag_of(kv: &dyn Kv, slot: &Slot, (log_head, read_at): (&Head, Timestamp
 }
 
 /// The rows of `pg_replication_slots`.
-pub(in crate::session) async fn slot_statuses(kv: &dyn Kv) -> Result<Vec<SlotStatus>> {
-    let now = kv.now();
+pub(in crate::session) async fn slot_statuses(kv: &dyn Kv, catalog: &CatalogSnapshot) -> Result<Vec<SlotStatus>> {
+    let (now, limit) = (kv.now(), super::retention::slot_bytes_max(catalog));
     let mut slots = state::slots(&mut *reader(kv, Some(now))).await?;
     slots.retain(|name, _| !is_temporary(name));
     if slots.is_empty() {
@@ -54,6 +55,8 @@ pub(in crate::session) async fn slot_statuses(kv: &dyn Kv) -> Result<Vec<SlotSta
         // Debezium refuses to resume below this, and stores the LSN of a change that it has already confirmed.
         status.restart = slot.start.map_or(slot.confirmed, |start| start.lsn.max(log_head.trimmed.0).min(slot.confirmed));
         (status.pid, status.is_lost) = (claims.get(&lock_name(&name)).copied(), lag.is_none());
+        let held = slot.start.filter(|_| !status.is_lost).map(|start| log_head.lsn.saturating_sub(slot.confirmed.max(start.lsn)));
+        status.bytes_left = limit.zip(held).map(|(limit, held)| limit.cast_signed().saturating_sub_unsigned(held));
         (status.name, status.slot) = (name, slot);
         status
     };

@@ -33,7 +33,7 @@ pub(in super::super) struct LogReader {
 }
 
 fn trimmed() -> SqlError {
-    lost("The change log keeps a transaction until all slots have it, and at most for --snapshot-age-max.")
+    lost("The change log keeps a transaction until all slots have it, unless it exceeds max_slot_wal_keep_size or a disk is nearly full.")
 }
 
 impl LogReader {
