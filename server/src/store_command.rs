@@ -48,7 +48,7 @@ enum StoreTask {
     Released(StoreCommand),
     /// Recovers from the permanent loss of a majority of nodes: reports what the survivors hold, and writes it as a backup for a new
     /// cluster.
-    Recover(RecoverOptions),
+    Recover(Box<RecoverOptions>),
     /// Shows how much of a store each key encrypts. It needs no key, and the node may be running.
     Encryption {
         /// Data directory of the node.
@@ -70,7 +70,7 @@ impl StoreOptions {
         let keys = self.encryption.load().await?;
         match self.task {
             StoreTask::Released(command) => run_with(&command, &keys),
-            StoreTask::Recover(options) => recover::run(options, &keys).await.map(|()| true),
+            StoreTask::Recover(options) => recover::run(*options, &keys).await.map(|()| true),
             StoreTask::Encryption { data_dir } => encryption::print_status(&data_dir).map(|()| true),
         }
     }
