@@ -48,7 +48,7 @@ async fn write_secret_keys(client: &Client) -> Result<Vec<String>> {
         }
         let other =
             ["SELECT", "INSERT INTO audit DEFAULT VALUES", "INSERT INTO ledger DEFAULT VALUES", "SELECT pg_notify('passports', '')"][n % 4];
-        let scan = "(SELECT string_agg(md5(random()::text), '') FROM generate_series(1, 50))";
+        let scan = "(SELECT string_agg(md5(random()::text || page || line), '') FROM generate_series(1, 50) line)";
         let rows = format!("INSERT INTO passport SELECT '{number}' || page, {scan} FROM generate_series(1, 50) page");
         client.batch_execute(&format!("BEGIN; {rows}; {other}; COMMIT")).await?;
     }
@@ -133,8 +133,10 @@ async fn no_file_elsewhere_has_a_value() -> Result<()> {
     clients[0].batch_execute("DROP INDEX noted; ANALYZE person; ANALYZE diary").await?;
     clients[1].execute("DELETE FROM diary", &[]).await?;
     let numbers = write_secret_keys(&clients[1]).await?;
-    tokio::time::sleep(AFTERWARDS).await;
-    ensure!(clients[1].query("SHOW RANGES FROM TABLE passport", &[]).await?.len() > 1, "no range has split between secret keys");
+    // Only flushed rows count towards the size of a range, and a restart flushes them.
+    cluster.act("restart", 2)?;
+    tokio::time::sleep(2 * AFTERWARDS).await;
+    ensure!(clients[0].query("SHOW RANGES FROM TABLE passport", &[]).await?.len() > 1, "no range has split between secret keys");
     drop(clients);
     cluster.run(&["down", "--keep"])?;
 
