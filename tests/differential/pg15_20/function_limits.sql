@@ -17,3 +17,4 @@ create table listed (a int[]);
 insert into listed (a[(select 2)]) values (1), (2);
 select * from listed order by 1;
 select repeat('a', 2048)::tsvector is null;
+select a, b, a ~= b from unnest(array[circle '<(1,1),NaN>', '<(1,1),2>']) a, unnest(array[circle '<(1,1),NaN>', '<(1,1),2>']) b order by a::text, b::text;

@@ -429,8 +429,7 @@ pub(in crate::functions) const CIRCLES: &[Entry] = &[
     s("cr_circle", |_, x| Ok(made(Shape::Circle(pt(&x[0])?, f8(&x[1])?)))),
     s("circle_same", |_, x| {
         let (a, b) = (circ(&x[0])?, circ(&x[1])?);
-        // A radius that is no number fits any other, as in PostgreSQL.
-        truth((a.1.is_nan() || close(a.1, b.1)) && same(a.0, b.0))
+        truth(((a.1.is_nan() && b.1.is_nan()) || close(a.1, b.1)) && same(a.0, b.0))
     }),
     s("circle_eq", |_, x| truth(close(circle_area(&x[0])?, circle_area(&x[1])?))),
     s("circle_ne", |_, x| truth(differ(circle_area(&x[0])?, circle_area(&x[1])?))),
