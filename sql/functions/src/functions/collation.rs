@@ -142,7 +142,7 @@ const fn function(name: &'static str, returns: DataType, body: fn(&mut EvalConte
 pub fn sort_key(locale: &str, text: &str) -> Result<Vec<u8>> {
     KNOWN.with_borrow_mut(|known| {
         if !known.contains_key(locale) {
-            known.insert(locale.to_owned(), open(locale)?);
+            known.insert(locale.to_owned(), collator(locale)?);
         }
         let mut key = Vec::with_capacity(text.len() * 2 + 8);
         if let Some(collator) = known.get(locale) {
@@ -152,11 +152,28 @@ pub fn sort_key(locale: &str, text: &str) -> Result<Vec<u8>> {
     })
 }
 
-/// The collator of a locale such as `de-u-co-phonebk`, `und-u-ks-level2` or `de@collation=phonebook`.
+/// The collator for a new collation or database, whose locale is such as `de-u-co-phonebk`, `und-u-ks-level2` or `de@collation=phonebook`.
 ///
 /// # Errors
-/// It is none.
+/// The locale is invalid, or has an attribute that would be ignored.
 pub fn open(locale: &str) -> Result<CollatorBorrowed<'static>> {
+    let collator = collator(locale)?;
+    for (key, value) in keywords(&language_tag(locale).unwrap_or_default()) {
+        match (key.as_str(), value.as_str()) {
+            ("kn", "" | "true" | "false") | ("kf", "upper" | "lower" | "false") => {}
+            ("kn" | "kf", _) => return Err(unsupported_attribute(&key, &value)),
+            _ => {}
+        }
+    }
+    Ok(collator)
+}
+
+fn unsupported_attribute(key: &str, value: &str) -> SqlError {
+    SqlError::unsupported(format!("the collation attribute {key}-{value}"))
+}
+
+/// ICU ignores unknown values of `kn` and `kf`. Earlier releases stored such locales, and their indexes need the same order.
+fn collator(locale: &str) -> Result<CollatorBorrowed<'static>> {
     let invalid = || SqlError::new(SqlState::INVALID_PARAMETER_VALUE, format!("could not open collator for locale \"{locale}\""));
     let tag = language_tag(locale).ok_or_else(invalid)?;
     let parsed = Locale::try_from_str(&tag).map_err(|_| invalid())?;
@@ -176,9 +193,7 @@ pub fn open(locale: &str) -> Result<CollatorBorrowed<'static>> {
             ("kv", "punct") => options.max_variable = Some(MaxVariable::Punctuation),
             ("kv", "symbol") => options.max_variable = Some(MaxVariable::Symbol),
             ("kv", "currency") => options.max_variable = Some(MaxVariable::Currency),
-            ("ks" | "ka" | "kc" | "kv" | "kb" | "kk" | "kr" | "vt", _) => {
-                return Err(SqlError::unsupported(format!("the collation attribute {key}-{value}")));
-            }
+            ("ks" | "ka" | "kc" | "kv" | "kb" | "kk" | "kr" | "vt", _) => return Err(unsupported_attribute(&key, &value)),
             // `co`, `kf` and `kn` are read with the locale.
             _ => {}
         }
@@ -272,5 +287,16 @@ mod tests {
         assert!(equal("@colStrength=primary;colCaseLevel=yes", "a", "ä") && !equal("@colStrength=primary;colCaseLevel=yes", "a", "A"));
         assert!(open("@colStrength").is_err() && open("de@colour=red").is_err());
         assert!(open("no locale at all").is_err() && open("und-u-kb-true").is_err());
+    }
+
+    #[test]
+    fn only_a_stored_locale_may_have_an_ignored_attribute() {
+        for locale in ["und-u-kn-yes", "@colNumeric=off", "und-u-kf-first", "und-u-kf"] {
+            assert_eq!(open(locale).err().map(|error| error.code), Some(SqlState::FEATURE_NOT_SUPPORTED), "{locale}");
+            assert_eq!(sorted(locale, "A9 a9 a10"), "a10 a9 A9", "{locale}");
+        }
+        for locale in ["und-u-kn", "und-u-kn-false", "@colNumeric=yes;colCaseFirst=no", "da-u-kf-lower"] {
+            assert!(open(locale).is_ok(), "{locale}");
+        }
     }
 }
