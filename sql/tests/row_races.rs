@@ -487,6 +487,17 @@ fn a_write_through_a_view_locks_the_view() {
 }
 
 #[test]
+fn lock_table_on_a_view_locks_the_views_below_it() {
+    passes(&format!(
+        "{TABLE}; create table o (like t); create view below as select * from t; create view above as select * from below
+        A: begin; lock table above in share mode
+        B: create or replace view below as select * from o => waits
+        A: commit
+        B: ..."
+    ));
+}
+
+#[test]
 fn a_write_locks_related_tables_only_for_the_foreign_keys_that_it_needs() {
     passes(&format!(
         "{FAMILY}; create table c (id int primary key, p int references p on delete cascade, n int); insert into c values (1, 1, 0)

@@ -27,7 +27,9 @@ impl Session {
         let mut tables = vec![];
         for name in names {
             let relation = self.relation(name).await?;
-            tables.extend(table_locks::meant(&*self.catalog().await?, &relation)?);
+            let catalog = self.catalog().await?;
+            let is_table = |id: &Oid| catalog.relations.get(id).is_some_and(|relation| relation.table().is_some());
+            tables.extend(table_locks::meant(&catalog, &relation)?.into_iter().filter(is_table));
         }
         self.lock_in_order(&tables, mode, nowait).await
     }
