@@ -122,6 +122,7 @@ impl DdlRun<'_> {
                     let message = format!("cannot alter type \"{name}\" because column \"{}.{}\" uses it", table.name, column.name);
                     return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message));
                 }
+                self.refuse_retype_under_expressions(of, at as u32 + 1, &name)?;
                 self.collate_attribute(options, at, definition)?;
                 attributes[at] = Some(self.attribute(definition)?);
             }

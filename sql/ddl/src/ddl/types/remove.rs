@@ -3,6 +3,7 @@
 //! Dependents are told as PostgreSQL tells them: by age, a type's own dependents right behind it.
 
 mod extension;
+mod retype;
 mod user_objects;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -81,6 +82,13 @@ struct Dependent {
     called: String,
     on: String,
     part: Part,
+}
+
+/// The number of a column as an attribute of its table's row type.
+fn field_number(table: Oid, column: &str) -> Option<u32> {
+    let fields = attributes(DataType(table)).unwrap_or_default();
+    let at = fields.iter().position(|field| field.as_ref().is_some_and(|field| *field.name == *column))?;
+    Some(at as u32 + 1)
 }
 
 impl DdlRun<'_> {
@@ -322,8 +330,11 @@ impl DdlRun<'_> {
         self.drop_dependents(&format!("column {} of table {}", column.name, self.shown(&table)), found, cascade)
     }
 
-    /// They keep its type too.
+    /// They keep its type too, and so do stored expressions that use the table's row type.
     pub(in crate::ddl) fn refuse_retype_under_routine(&self, table: &RelationDescriptor, name: &str) -> Result<()> {
+        if let Some(number) = field_number(table.id, name) {
+            self.refuse_retype_under_expressions(DataType(table.id), number, &table.name)?;
+        }
         let column = table.table().and_then(|table| table.column_named(name));
         let Some(reader) = column.and_then(|column| self.routines_reading(table, column).into_iter().next()) else { return Ok(()) };
         let error = SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, "cannot alter type of a column used by a function or procedure");
@@ -584,9 +595,7 @@ impl DdlRun<'_> {
 
     /// The definitions that select a column from a value of its table's row type.
     fn row_field_users(&self, table: Oid, column: &str, on: &str) -> Vec<Dependent> {
-        let fields = attributes(DataType(table)).unwrap_or_default();
-        let at = fields.iter().position(|field| field.as_ref().is_some_and(|field| *field.name == *column));
-        at.map(|at| self.field_users(DataType(table), at as u32 + 1, on)).unwrap_or_default()
+        field_number(table, column).map(|number| self.field_users(DataType(table), number, on)).unwrap_or_default()
     }
 
     /// Adds what depends on `users` in turn. Leaves out the relations in `gone`, and their partitions.
