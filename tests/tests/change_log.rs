@@ -193,6 +193,30 @@ fn a_named_table_whose_changes_are_not_streamed_is_refused() -> Result<()> {
 }
 
 #[test]
+fn an_inheritance_parent_is_refused_without_its_children() -> Result<()> {
+    let node = Meridian::start()?;
+    let at = At(node.port);
+    at.run(
+        "CREATE TABLE t (id int); CREATE TABLE child () INHERITS (t); CREATE TABLE grandchild () INHERITS (child);
+        CREATE PUBLICATION whole FOR TABLE t; CREATE PUBLICATION own FOR TABLE ONLY t",
+    )?;
+    for (flags, missing) in [
+        (&["--table", "t"][..], "--table public.child"),
+        (&["--table", "t", "--publication", "whole"], "--table public.child"),
+        (&["--table", "t", "--table", "child"], "--table public.grandchild"),
+    ] {
+        let outcome = consume(at, flags);
+        ensure!(outcome.as_ref().is_err_and(|error| error.to_string().contains(missing)), "{flags:?}: {outcome:?}");
+    }
+    at.changes(&["--table", "t", "--publication", "own"])?;
+    let all = ["--table", "t", "--table", "child", "--table", "public.grandchild"];
+    consume(at, &all)?;
+    at.run("INSERT INTO grandchild VALUES (1)")?;
+    assert_eq!(consume(at, &all)?, "insert grandchild {id:1}");
+    Ok(())
+}
+
+#[test]
 fn a_published_table_cannot_become_unlogged() -> Result<()> {
     let node = Meridian::start()?;
     assert_eq!(At(node.port).ask("CREATE TABLE t (); CREATE PUBLICATION p FOR TABLE t; ALTER TABLE t SET UNLOGGED")?, "55000");

@@ -39,6 +39,12 @@ const NAMED_RELATIONS: &str = "SELECT relkind = 'p', relispartition, \
         AND (l.oid = c.oid OR l.oid IN (SELECT relid FROM pg_partition_tree(c.oid)))) \
     FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relkind NOT IN ('i', 'I', 'c')";
 
+/// The names of the tables `c` that inherit from a table `p`. Partitions and temporary tables are left out.
+const CHILDREN: &str = "SELECT cn.nspname || '.' || c.relname FROM pg_inherits \
+    JOIN pg_class c ON c.oid = inhrelid JOIN pg_namespace cn ON cn.oid = c.relnamespace \
+    JOIN pg_class p ON p.oid = inhparent JOIN pg_namespace pn ON pn.oid = p.relnamespace \
+    WHERE p.relkind = 'r' AND c.relpersistence <> 't'";
+
 /// Flags of `meridian changes`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct ChangesOptions {
@@ -228,12 +234,41 @@ fn is_table(relation: &TextRow) -> bool {
     matches!(relation.get(2), Some(None))
 }
 
+/// The condition that a value of `--table` names the relation with these columns for its schema and its name.
+fn is_named(table: &str, schema: &str, name: &str) -> String {
+    format!("{} IN ({name}::text, {schema} || '.' || {name})", quote_literal(table))
+}
+
+fn literal_list(names: &[String]) -> String {
+    names.iter().map(|name| quote_literal(name)).collect::<Vec<_>>().join(", ")
+}
+
+/// Refuses an inheritance parent unless `tables` has its children too, since their rows are rows of the parent in a query.
+/// A child that `publications` leave out need not be named.
+async fn check_children(client: &mut ReplicationClient, parent: &str, tables: &[String], publications: &[String]) -> Result<()> {
+    let mut conditions = vec![is_named(parent, "pn.nspname", "p.relname")];
+    conditions.extend(tables.iter().map(|table| format!("NOT ({})", is_named(table, "cn.nspname", "c.relname"))));
+    if !publications.is_empty() {
+        let published =
+            format!("SELECT schemaname, tablename FROM pg_publication_tables WHERE pubname IN ({})", literal_list(publications));
+        conditions.push(format!("(cn.nspname, c.relname) IN ({published})"));
+    }
+    let children = client.query(&format!("{CHILDREN} AND {} ORDER BY 1", conditions.join(" AND "))).await?;
+    let flags: Vec<String> = children.into_iter().flatten().flatten().map(|child| format!("--table {child}")).collect();
+    ensure!(
+        flags.is_empty(),
+        "--table {parent}: other tables inherit from it. Add {}, or stream a publication FOR TABLE ONLY {parent}",
+        flags.join(" ")
+    );
+    Ok(())
+}
+
 /// Refuses a table whose changes would not all come under its name. Returns whether one of them is partitioned.
 /// A table that `slot` records may have been dropped, and its last changes still come.
 async fn check_tables(client: &mut ReplicationClient, tables: &[String], publications: &[String], slot: Option<&str>) -> Result<bool> {
     let (mut partitioned, mut partition) = (None, None);
     for table in tables {
-        let is_named = |schema: &str, name: &str| format!("{} IN ({name}::text, {schema} || '.' || {name})", quote_literal(table));
+        let is_named = |schema: &str, name: &str| is_named(table, schema, name);
         let found = client.query(&format!("{NAMED_RELATIONS} AND {}", is_named("nspname", "relname"))).await?;
         if let Some(slot) = slot.filter(|_| found.iter().all(|row| !is_table(row)))
             && client.query(&format!("IS_RECORDED {} {}", quote(slot), quote(table))).await?.concat() == [Some("true".to_owned())]
@@ -244,10 +279,11 @@ async fn check_tables(client: &mut ReplicationClient, tables: &[String], publica
         if let Some(obstacle) = obstacle(&found) {
             bail!("--table {table}: {obstacle}, so its changes are not streamed");
         }
+        check_children(client, table, tables, publications).await?;
         let any = |column: usize| found.iter().any(|row| row.get(column).is_some_and(|value| value.as_deref() == Some("t")));
         (partitioned, partition) = (partitioned.or(any(0).then_some(table)), partition.or(any(1).then_some(table)));
         if !publications.is_empty() {
-            let names = publications.iter().map(|name| quote_literal(name)).collect::<Vec<_>>().join(", ");
+            let names = literal_list(publications);
             let query =
                 format!("SELECT 1 FROM pg_publication_tables WHERE pubname IN ({names}) AND {}", is_named("schemaname", "tablename"));
             ensure!(!client.query(&query).await?.is_empty(), "pg_publication_tables does not list \"{table}\" for these publications");

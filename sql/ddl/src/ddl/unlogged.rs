@@ -1,4 +1,4 @@
-//! PostgreSQL's rules for unlogged tables. `UNLOGGED` has no effect here, so they apply only at release 18: earlier
+//! PostgreSQL's rules for unlogged tables. Such a table is durable here, so they apply only at release 18: earlier
 //! releases of Meridian accepted these statements. The rule for published tables always applies, because their changes would be lost.
 
 use super::DdlRun;
@@ -16,6 +16,11 @@ pub(super) fn refuse_unlogged_partitioned(relation: &RelationDescriptor) -> Resu
 }
 
 impl DdlRun<'_> {
+    /// Tells the client what `UNLOGGED` does to a table.
+    pub(super) fn notice_unlogged_table(&mut self) {
+        self.notice(SqlState::WARNING, "an unlogged table is as durable as any other, but change streams skip it".to_owned());
+    }
+
     /// What streams the changes of a table by name: a publication, or the slot of `meridian changes --table`.
     fn consumer_of(&self, relation: &RelationDescriptor) -> Result<Option<String>> {
         let catalog = self.catalog();

@@ -289,7 +289,11 @@ impl DdlRun<'_> {
             AlterAction::SetLogged(logged) => {
                 self.may_set_logged(id, *logged)?;
                 self.set_unlogged(id, !logged)?;
-                self.no_effect(if *logged { "SET LOGGED" } else { "SET UNLOGGED" });
+                if matches!(self.current(id)?.kind, RelationKind::Sequence(_)) {
+                    self.no_effect(if *logged { "SET LOGGED" } else { "SET UNLOGGED" });
+                } else if !logged {
+                    self.notice_unlogged_table();
+                }
                 Ok(())
             }
             AlterAction::TriggerFiring { triggers, firing } => self.set_trigger_firing(id, triggers, *firing),
