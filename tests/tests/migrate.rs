@@ -31,6 +31,16 @@ impl Migration {
         Ok(())
     }
 
+    /// Runs `migrate --check` between two databases of this name.
+    fn check(&self, database: &str, flags: &[&str]) -> std::io::Result<std::process::Output> {
+        let [from, url] = [self.source, self.target].map(|at| format!("postgresql://{USER}@127.0.0.1:{}/{database}", at.0));
+        std::process::Command::new(meridian_tests::process::binary())
+            .args(["migrate", "--check", "--from", &from, "--url", &url, "--pg-dump"])
+            .arg(postgres_bin().join("pg_dump"))
+            .args(flags)
+            .output()
+    }
+
     fn assert_equal(&self, sql: &str) -> Result<()> {
         let expected = self.source.ask(sql)?;
         ensure!(expected.contains('|'), "{sql}: {expected}");
@@ -153,15 +163,7 @@ fn a_target_with_another_locale_is_refused() -> Result<()> {
     let migration = Migration::new("", "SELECT")?;
     migration.source.run("CREATE DATABASE sorted TEMPLATE template0 LOCALE_PROVIDER icu ICU_LOCALE 'en-US'")?;
     migration.target.run("CREATE DATABASE sorted")?;
-    let [from, url] = [migration.source, migration.target].map(|at| format!("postgresql://{USER}@127.0.0.1:{}/sorted", at.0));
-    let check = |flags: &[&str]| {
-        let mut command = std::process::Command::new(meridian_tests::process::binary());
-        command
-            .args(["migrate", "--check", "--from", &from, "--url", &url, "--pg-dump"])
-            .arg(postgres_bin().join("pg_dump"))
-            .args(flags)
-            .output()
-    };
+    let check = |flags: &[&str]| migration.check("sorted", flags);
     let refused = check(&[])?;
     let said = String::from_utf8(refused.stdout)?;
     let statement = said.lines().find_map(|line| line.split_once("drop it and run: ")).map(|(_, statement)| statement);
@@ -169,6 +171,18 @@ fn a_target_with_another_locale_is_refused() -> Result<()> {
     migration.target.run("DROP DATABASE sorted WITH (FORCE)")?;
     migration.target.run(statement.unwrap_or_default())?;
     ensure!(check(&[])?.status.success(), "{said}");
+    Ok(())
+}
+
+#[test]
+fn a_source_with_the_encoding_sql_ascii_needs_consent() -> Result<()> {
+    let migration = Migration::new("", "SELECT")?;
+    migration.source.run("CREATE DATABASE bytes TEMPLATE template0 ENCODING 'SQL_ASCII' LOCALE 'C'")?;
+    migration.target.run("CREATE DATABASE bytes TEMPLATE template0 LOCALE 'C'")?;
+    let refused = migration.check("bytes", &[])?;
+    let said = String::from_utf8(refused.stdout)?;
+    ensure!(!refused.status.success() && said.contains("blocker: the source has the encoding SQL_ASCII"), "{said}");
+    ensure!(migration.check("bytes", &["--accept-locale"])?.status.success());
     Ok(())
 }
 

@@ -16,10 +16,9 @@ impl Migration {
     /// Returns whether the sides were equal. If not, the subscription goes on.
     pub(super) async fn cut_over(&self, options: &MigrateOptions) -> Result<bool> {
         let (statements, state) = (dump(&self.source, &self.pg_dump, &[]).await?, self.state().await?);
-        if let Some(mismatch) =
-            locale::mismatch(&self.source, &self.target).await?.filter(|_| !state.accepts_locale && !options.accept_locale)
-        {
-            println!("differs: {mismatch}");
+        let mismatches = locale::mismatches(&self.source, &self.target).await?;
+        if !mismatches.is_empty() && !state.accepts_locale && !options.accept_locale {
+            mismatches.iter().for_each(|mismatch| println!("differs: {mismatch}"));
             return Ok(false);
         }
         // Before the long comparison of the rows, and again after it.

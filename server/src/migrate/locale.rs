@@ -1,4 +1,5 @@
 //! Compares the locales of the two databases. A locale decides the order of text and the case of letters, and cannot be changed later.
+//! The encoding `SQL_ASCII` counts as a part of it, because it changes the results of string functions.
 
 use anyhow::{Context, Result};
 use meridian_sql::functions::quote_literal;
@@ -62,18 +63,23 @@ fn is_c(name: &str) -> bool {
     matches!(name, "C" | "POSIX")
 }
 
-/// How the locales differ, and what to do. `None`: they agree.
-pub(super) async fn mismatch(source: &Side, target: &Side) -> Result<Option<String>> {
+/// How the locales differ, and what to do. Empty if they agree.
+pub(super) async fn mismatches(source: &Side, target: &Side) -> Result<Vec<String>> {
     let (there, here) = (Locale::read(source).await?, Locale::read(target).await?);
-    if there.behaves_like(&here) {
-        return Ok(None);
+    let mut found = Vec::new();
+    if !there.behaves_like(&here) {
+        found.push(format!(
+            "the database in Meridian has another locale ({}); add --accept-locale, or drop it and run: CREATE DATABASE {} TEMPLATE template0 {}",
+            here.options(),
+            target.quoted_database().await?,
+            there.options()
+        ));
     }
-    Ok(Some(format!(
-        "the database in Meridian has another locale ({}); add --accept-locale, or drop it and run: CREATE DATABASE {} TEMPLATE template0 {}",
-        here.options(),
-        target.quoted_database().await?,
-        there.options()
-    )))
+    if source.has_rows("SELECT 1 WHERE getdatabaseencoding() = 'SQL_ASCII'").await? {
+        let difference = "the source has the encoding SQL_ASCII, in which string functions, patterns and varchar(n) count bytes";
+        found.push(format!("{difference}; Meridian counts characters, and needs valid UTF-8; add --accept-locale"));
+    }
+    Ok(found)
 }
 
 /// Meridian has no libc, so the same name can mean a slightly different order.

@@ -67,7 +67,7 @@ pub(crate) struct MigrateOptions {
     /// Cuts over even if roles, rights on the database or stored settings differ.
     #[arg(long, requires = "cut_over")]
     accept_rights: bool,
-    /// Migrates into a database with another locale, in which text sorts and compares differently.
+    /// Migrates into a database with another locale, in which text sorts and compares differently, or from one with the encoding `SQL_ASCII`.
     #[arg(long)]
     accept_locale: bool,
     /// Stops replication, and removes the slot and the publication from PostgreSQL. The copied data stays.
@@ -128,7 +128,9 @@ impl Migration {
     /// Reports what cannot be moved. Unless that stops it, or only the report is wanted, creates the schema.
     async fn begin(&self, options: &MigrateOptions) -> Result<bool> {
         let mut report = check::source_report(&self.source).await?;
-        report.blockers.extend(locale::mismatch(&self.source, &self.target).await?.filter(|_| !options.accept_locale));
+        if !options.accept_locale {
+            report.blockers.extend(locale::mismatches(&self.source, &self.target).await?);
+        }
         let dump = match schema::dump(&self.source, &self.pg_dump, &[]).await {
             // Without the right to read a table, `pg_dump` fails too.
             Err(error) if !report.blockers.is_empty() => {

@@ -23,6 +23,7 @@ fn the_templates_stay_empty() {
             ("create database copy template postgres", "0A000"),
             ("create database copy template missing", "3D000"),
             ("create database copy encoding 'LATIN1'", "0A000"),
+            ("create database copy template template0 encoding 'SQL_ASCII' locale 'C'", "0A000"),
         ] {
             assert_eq!(client.run(statement).await.expect_err(statement).code.as_str(), code, "{statement}");
         }

@@ -29,23 +29,6 @@ impl DdlRun<'_> {
         Ok(Some(locale))
     }
 
-    /// Whether a new database has the encoding `SQL_ASCII`, and not `UTF8`. Warns of how it differs from one of PostgreSQL.
-    pub(super) fn is_sql_ascii(&mut self, options: &[(String, String)]) -> Result<bool> {
-        let given = options.iter().find(|(option, value)| option == "encoding" && !value.eq_ignore_ascii_case("default"));
-        let Some((_, name)) = given else { return Ok(false) };
-        match name.parse().ok().map_or_else(|| Encoding::named(name), Encoding::numbered) {
-            Some(Encoding::UTF8) => Ok(false),
-            Some(Encoding::SQL_ASCII) if self.catalog().forms.allows(SINCE) => {
-                let warning = SqlError::new(SqlState::of("01000"), "a database with the encoding SQL_ASCII stores only valid UTF-8")
-                    .detail("Other byte sequences are refused with 22021. String functions count characters, not bytes.");
-                self.notices.push(("WARNING", warning));
-                Ok(true)
-            }
-            _ => Err(SqlError::unsupported(format!("CREATE DATABASE … ENCODING = {name}"))
-                .hint("Use UTF8. The server converts text for clients with another client_encoding.")),
-        }
-    }
-
     /// Nodes of the previous release know one locale only. They accept the other names of byte order for it.
     fn default_locale_instead_of(&mut self, locale: &DatabaseLocale) -> Result<()> {
         if locale.order().is_some() || matches!(SystemLocale::named(&locale.ctype), Some(SystemLocale::Language(_))) {
@@ -60,6 +43,19 @@ impl DdlRun<'_> {
         }
         Ok(())
     }
+}
+
+/// Refuses an encoding other than `UTF8`. In `SQL_ASCII`, PostgreSQL's string functions count bytes and can split a character, which UTF-8
+/// storage cannot hold.
+pub(super) fn check_encoding(options: &[(String, String)]) -> Result<()> {
+    let given = options.iter().find(|(option, value)| option == "encoding" && !value.eq_ignore_ascii_case("default"));
+    let Some((_, name)) = given else { return Ok(()) };
+    let hint = match name.parse().ok().map_or_else(|| Encoding::named(name), Encoding::numbered) {
+        Some(Encoding::UTF8) => return Ok(()),
+        Some(Encoding::SQL_ASCII) => "Use UTF8. Text must then be valid UTF-8, and string functions count characters, not bytes.",
+        _ => "Use UTF8. The server converts text for clients with another client_encoding.",
+    };
+    Err(SqlError::unsupported(format!("CREATE DATABASE … ENCODING = {name}")).hint(hint))
 }
 
 fn icu_locale(provider: Option<&str>, locale: Option<&str>) -> Result<Option<String>> {

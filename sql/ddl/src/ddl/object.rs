@@ -125,7 +125,7 @@ impl DdlRun<'_> {
             }
             return Err(SqlError::new(SqlState::DUPLICATE_DATABASE, format!("database \"{name}\" already exists")));
         }
-        let is_sql_ascii = self.is_sql_ascii(options)?;
+        super::locale::check_encoding(options)?;
         let locale = self.database_locale(&self.with_template_locale(options))?;
         let template = crate::catalog::templates::oids_of(name).filter(|(id, _)| self.is_dropped_template(*id));
         let (id, public) = match template {
@@ -146,7 +146,6 @@ impl DdlRun<'_> {
             is_unmarked_template: template.is_some(),
             connection_limit,
             locale,
-            is_sql_ascii,
             ..DatabaseDescriptor::default()
         }));
         self.changes.put(Descriptor::Schema(SchemaDescriptor {
