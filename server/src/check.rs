@@ -22,7 +22,8 @@ const FETCH_ROWS_MAX: i32 = 1024;
 const FIRST_STEP: i32 = 1;
 
 /// Names come out schema-qualified, and no timeout of the role ends a long check.
-const SESSION_SETTINGS: &str = "SET search_path = pg_catalog; SET statement_timeout = 0; SET idle_in_transaction_session_timeout = 0";
+const SESSION_SETTINGS: &str =
+    "SET search_path = pg_catalog; SET check_function_bodies = off; SET statement_timeout = 0; SET idle_in_transaction_session_timeout = 0";
 
 /// A partition is checked with its table, unless it is asked for by name.
 const TABLES: &str = "SELECT c.oid, c.oid::regclass::text FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace \

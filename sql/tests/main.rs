@@ -2,6 +2,8 @@
 
 mod adaptive_joins;
 mod allocations;
+mod attribute_types;
+mod citext_search_path;
 mod client;
 mod colocation;
 mod consistency_check;

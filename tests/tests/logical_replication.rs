@@ -651,3 +651,17 @@ fn dropping_a_database_drops_its_slots() -> Result<()> {
     }
     Ok(())
 }
+
+/// The worker's search path lacks the schema of the extension.
+#[test]
+fn a_subscription_finds_a_citext_key_in_any_case() -> Result<()> {
+    let (postgres, node) = (logical_postgres()?, Meridian::start()?);
+    let (publisher, subscriber) = (At(postgres.port), At(node.port));
+    [publisher, subscriber].iter().try_for_each(|at| at.run("CREATE EXTENSION citext; CREATE TABLE t (name citext PRIMARY KEY)"))?;
+    publisher.run("INSERT INTO t VALUES ('ann'), ('bob')")?;
+    subscriber.subscribe_to(publisher)?;
+    subscriber.wait_until_equal(publisher, &["t"])?;
+    subscriber.run("UPDATE t SET name = 'ANN' WHERE name = 'ann'")?;
+    publisher.run("DELETE FROM t WHERE name = 'ann'")?;
+    subscriber.wait_until_equal(publisher, &["t"])
+}

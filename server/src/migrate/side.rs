@@ -11,7 +11,7 @@ use crate::advice::unreached;
 pub(super) const SETTINGS: &str = "SET search_path = pg_catalog; SET DateStyle = ISO; SET IntervalStyle = postgres; SET TimeZone = UTC; \
     SET extra_float_digits = 1; SET bytea_output = hex; SET statement_timeout = 0; SET idle_in_transaction_session_timeout = 0; \
     SET row_security = off; SET standard_conforming_strings = on; SET client_min_messages = warning; SET default_transaction_read_only = off; \
-    SET lock_timeout = 0; SET idle_session_timeout = 0";
+    SET lock_timeout = 0; SET idle_session_timeout = 0; SET check_function_bodies = off";
 
 pub(super) struct Side {
     /// `None`: libpq's environment variables name the server.

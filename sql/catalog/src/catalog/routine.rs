@@ -254,6 +254,12 @@ impl Routine {
         (self.volatility() == Volatility::Immutable).then_some(if self.is_of_18 { Release::Pg18 } else { Release::Pg15 })
     }
 
+    /// Whether the body finds the overloads of `citext` under any search path, given whether its caller does. An index can store the results
+    /// of an immutable routine, so they must not depend on the caller's path.
+    pub fn keeps_citext(&self, caller_keeps: bool) -> bool {
+        (caller_keeps || self.volatility() == Volatility::Immutable) && self.options.settings.iter().all(|(name, _)| name != "search_path")
+    }
+
     /// The parameters that take values.
     pub fn inputs(&self) -> impl Iterator<Item = &Parameter> {
         self.parameters.iter().filter(|parameter| parameter.mode.is_input())

@@ -3,8 +3,9 @@
 use super::column::{plain_column, push_column, refuse_generated_source};
 use super::inherit::{no_private_check, refuse_conflicting_defaults};
 use super::names::{object_name, quote};
-use super::{DdlRun, Job};
+use super::{Analyzer, DdlRun, Job};
 use crate::catalog::descriptor::*;
+use crate::catalog::extension::citext_schema;
 use crate::catalog::locality::{Zone, confinement, parameters};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{
@@ -15,6 +16,14 @@ use crate::types::{DataType, NO_TYPMOD};
 
 /// The default of the hidden key of a table without a primary key.
 pub const ROWID_DEFAULT: &str = "unique_rowid()";
+
+/// Whether the elements of a table declare a generation expression for this column.
+fn declares_expression(elements: &[TableElement], name: &str) -> bool {
+    let is_expression = |property: &ColumnProperty| matches!(property, ColumnProperty::Generated(_) | ColumnProperty::Virtual(_));
+    elements.iter().any(
+        |element| matches!(element, TableElement::Column(column) if column.name == name && column.properties.iter().any(is_expression)),
+    )
+}
 
 impl DdlRun<'_> {
     pub(super) async fn create_table(&mut self, create: &CreateTable) -> Result<String> {
@@ -63,7 +72,7 @@ impl DdlRun<'_> {
             parameters::hide_region_column(&mut relation, column, regions.map(|regions| regions.ty))?;
         }
         self.check_not_nulls(&relation)?;
-        self.finish_primary(&mut relation).await?;
+        self.finish_primary(&mut relation, &create.elements).await?;
         let id = relation.id;
         self.changes.put_relation(relation);
         self.tell_parents(id, &parents)?;
@@ -109,7 +118,7 @@ impl DdlRun<'_> {
             }
             self.locate(&mut relation, locality).await?;
         }
-        self.finish_primary(&mut relation).await?;
+        self.finish_primary(&mut relation, &[]).await?;
         let insert = columns_and_query(&relation, &shape.text);
         let temporary = |id: &Oid| self.catalog().relations.get(id).is_some_and(|r| self.is_temporary(r));
         if create.materialized && shape.depends_on.iter().any(temporary) {
@@ -144,7 +153,7 @@ impl DdlRun<'_> {
         relation.on_commit = options.on_commit.unwrap_or_default();
         relation.unlogged = persistence == Persistence::Unlogged;
         if relation.unlogged {
-            self.no_effect("UNLOGGED");
+            self.notice_unlogged_table();
         }
         if let Some(method) = options.method.as_deref().filter(|m| *m != "heap") {
             return Err(SqlError::new(SqlState::UNDEFINED_OBJECT, format!("access method \"{method}\" does not exist")));
@@ -233,9 +242,9 @@ impl DdlRun<'_> {
         }
     }
 
-    /// Gives a table without a primary key its hidden one, and every index its OID.
-    pub(super) async fn finish_primary(&mut self, relation: &mut RelationDescriptor) -> Result<()> {
-        self.bind_generated(relation)?;
+    /// Gives a table without a primary key its hidden one, and every index its OID. `written`: what the statement declares of the table.
+    pub(super) async fn finish_primary(&mut self, relation: &mut RelationDescriptor, written: &[TableElement]) -> Result<()> {
+        self.bind_generated(relation, written)?;
         self.demote_folded_primary(relation);
         self.add_hidden_key(relation).await
     }
@@ -255,8 +264,15 @@ impl DdlRun<'_> {
         Ok(())
     }
 
-    /// Binds generated columns' expressions against the finished column list.
-    fn bind_generated(&self, relation: &mut RelationDescriptor) -> Result<()> {
+    /// The analyzer for an expression that is stored already, in which a plain name finds the overloads of `citext`.
+    pub(super) fn analyzer_of_stored(&self) -> Box<dyn Analyzer + Send + '_> {
+        let mut path = self.search_path.to_vec();
+        path.extend(citext_schema(self.catalog(), self.database).map(str::to_owned).filter(|schema| !self.search_path.contains(schema)));
+        self.analyzer.within(&path)
+    }
+
+    /// Binds generated columns' expressions against the finished column list. Those that are not `written` come from stored definitions.
+    fn bind_generated(&self, relation: &mut RelationDescriptor, written: &[TableElement]) -> Result<()> {
         let frozen = relation.clone();
         let RelationKind::Table(table) = &mut relation.kind else { return Ok(()) };
         for column in table.columns.iter_mut().filter(|c| !c.index_expression && c.id != PARTITION_NUMBER) {
@@ -265,7 +281,11 @@ impl DdlRun<'_> {
                 let catalog = self.changes.snapshot();
                 let what = "GENERATED ALWAYS AS";
                 refuse_generated_source(text, &frozen)?;
-                let bound = self.analyzer.expression(catalog, Some(&frozen), &expr, column.ty, column.typmod, what)?;
+                let bound = if declares_expression(written, &column.name) {
+                    self.analyzer.expression(catalog, Some(&frozen), &expr, column.ty, column.typmod, what)?
+                } else {
+                    self.analyzer_of_stored().expression(catalog, Some(&frozen), &expr, column.ty, column.typmod, what)?
+                };
                 column.generated = Some(bound);
                 frozen.table().map_or(Ok(()), |table| super::generated::check_virtual(column, table))?;
             }

@@ -10,7 +10,7 @@ use crate::catalog::object_locks::ChangeLocks;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::uses::Uses;
 use crate::ddl::Job;
-use crate::error::{Result, SqlError};
+use crate::error::Result;
 use crate::front::statement::{RegionStatement, RightsStatement, Rule, TriggerStatement, TypeAction, TypeStatement};
 use crate::front::{AlterAction, ColumnChange, Ddl};
 
@@ -125,7 +125,7 @@ impl Session {
             self.transaction().kv.insist(true);
             return Ok(running);
         }
-        let parsed = crate::front::parse_one(sql)?.ok_or_else(|| SqlError::internal("an empty statement of ours"))?;
+        let parsed = super::run::parse_generated(sql)?;
         loop {
             self.transaction().kv.begin_statement();
             let catalog = self.catalog().await?;

@@ -714,7 +714,7 @@ impl Session {
     }
 
     pub(super) async fn begin_internal(&mut self, sql: &str, role: Option<Oid>) -> Result<Running> {
-        let parsed = crate::front::parse_one(sql)?.ok_or_else(|| SqlError::internal("an empty statement of ours"))?;
+        let parsed = parse_generated(sql)?;
         loop {
             let catalog = self.catalog().await?;
             let planned = self.plan_anew(&catalog, &parsed, &[], role, &[]).await?;
@@ -735,6 +735,12 @@ impl Session {
         let error = super::conflict::explain(error, &catalog);
         reveal_row_values(error, &catalog, self.newer_catalog().as_deref(), self.database, self.env.role)
     }
+}
+
+/// Parses a statement that the server has generated.
+pub(super) fn parse_generated(sql: &str) -> Result<crate::front::Parsed> {
+    let marked = format!("{}{sql}", crate::plan::bind::GENERATED_SQL);
+    crate::front::parse_one(&marked)?.ok_or_else(|| SqlError::internal("an empty statement of ours"))
 }
 
 /// `0A000`

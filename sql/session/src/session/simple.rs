@@ -92,7 +92,8 @@ impl Session {
 
     async fn run_text(&mut self, sql: &str, sink: &mut dyn ResultSink) -> Result<()> {
         enter_for_bytes(sql.len(), &self.cancel).await;
-        if self.env.ttl_table.is_some() && sql.starts_with(crate::catalog::pinned::user_objects::PINNED_BODY) {
+        let marks = [crate::catalog::pinned::user_objects::PINNED_BODY, crate::plan::bind::GENERATED_SQL];
+        if self.env.ttl_table.is_some() && marks.iter().any(|mark| sql.starts_with(mark)) {
             return Box::pin(self.run_statements(&front::parse(sql)?, sink)).await;
         }
         let (template, known) = self.db.plans.templates.find(sql, &self.env.plan_environment);

@@ -208,6 +208,8 @@ pub struct Variables {
     pub conflict: Conflict,
     /// The release whose results the statement gives, unless that is the session's.
     pub fixed_release: Option<Release>,
+    /// The statement finds the operators and functions of `citext` under any search path.
+    pub keeps_citext: bool,
     /// The transition tables in sight.
     transition: Option<Arc<TransitionNames>>,
     /// Names of cursors, by the variables that hold them.
@@ -221,7 +223,19 @@ impl Variables {
     /// Those in sight, as they are now.
     pub fn new(names: Arc<Names>, sight: Sight, kinds: Vec<(Arc<str>, Kind)>, conflict: Conflict, cursors: Vec<(usize, String)>) -> Self {
         let (used, places) = Default::default();
-        Variables { names, sight, kinds, field_collations: vec![], conflict, fixed_release: None, transition: None, cursors, used, places }
+        Variables {
+            names,
+            sight,
+            kinds,
+            field_collations: vec![],
+            conflict,
+            fixed_release: None,
+            keeps_citext: false,
+            transition: None,
+            cursors,
+            used,
+            places,
+        }
     }
 
     /// The same with the collations of the fields of records, by number.
@@ -245,6 +259,11 @@ impl Variables {
     /// The same in a routine that gives the results of this release in every session.
     pub fn with_fixed_release(self, fixed_release: Option<Release>) -> Self {
         Variables { fixed_release, ..self }
+    }
+
+    /// The same with [`Self::keeps_citext`] set.
+    pub fn with_keeps_citext(self, keeps_citext: bool) -> Self {
+        Variables { keeps_citext, ..self }
     }
 
     /// The same in a trigger function that has these transition tables.

@@ -368,7 +368,7 @@ impl DdlRun<'_> {
         for column in table.columns.iter_mut().filter(|c| c.index_expression && !c.partition_key) {
             if let Some(text) = &column.generated {
                 let expr = crate::front::parse_expression(text)?.1;
-                let key = self.analyzer.index_expression(self.catalog(), &retyped, &expr)?;
+                let key = self.analyzer_of_stored().index_expression(self.catalog(), &retyped, &expr)?;
                 (column.ty, column.typmod) = (key.ty, key.typmod);
             }
         }

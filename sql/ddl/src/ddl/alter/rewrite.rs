@@ -109,7 +109,7 @@ impl DdlRun<'_> {
             let IndexDescriptor { id, oid, name, unique, include, predicate, state, .. } = std::mem::take(&mut table.primary);
             table.primary = IndexDescriptor { id, oid, name, unique, include, predicate, state, ..IndexDescriptor::default() };
         }
-        self.finish_primary(&mut new).await?;
+        self.finish_primary(&mut new, &[]).await?;
         // The table keeps its own foreign keys through a rewrite: those that are gone go now.
         let mut meanwhile = old.clone();
         if let (RelationKind::Table(now), RelationKind::Table(next)) = (&mut meanwhile.kind, &new.kind) {

@@ -320,6 +320,7 @@ impl Binder<'_> {
             Err(args) => args,
         };
         let args = if super::json_casts::writes_json(name) { self.with_json_casts(args, span)? } else { args };
+        let args = self.citext_arguments(name, args)?;
         let types: Vec<DataType> = args.iter().map(Expr::ty).collect();
         if name == "pg_collation_for" && types == [DataType::UNKNOWN] {
             // An untyped literal has a collation only under COLLATE, which the binder keeps as a call once it knows that it matters.
@@ -507,7 +508,8 @@ impl Binder<'_> {
         let bound = args.exprs.iter().map(|e| self.expr(e)).collect::<Result<Vec<_>>>()?;
         let (name, bound) = self.chosen_aggregate(name, f, bound)?;
         let name = name.as_str();
-        let mut bound = self.in_order(name, bound, args, span)?;
+        let bound = self.in_order(name, bound, args, span)?;
+        let mut bound = self.citext_arguments(name, bound)?;
         let mut order_asts: Vec<&ast::OrderByExpr> = args.order.clone();
         let within = !f.within_group.is_empty();
         if within {
@@ -691,6 +693,7 @@ impl Binder<'_> {
         self.scope()?.no_sets = saved;
         let (name, bound) = self.chosen_aggregate(name, f, bound?)?;
         let bound = self.in_order(&name, bound, args, span)?;
+        let bound = self.citext_arguments(&name, bound)?;
         let types: Vec<DataType> = bound.iter().map(Expr::ty).collect();
         let call = resolve_function(&name, &types, false).map_err(|e| self.at(span, e))?;
         self.asked.calls(call.def.oid);

@@ -3,6 +3,7 @@
 use sqlparser::ast::{self, BinaryOperator as Op, Spanned, UnaryOperator, Value};
 use sqlparser::tokenizer::Span;
 
+use super::citext::Qualifier;
 use super::once::Once;
 use super::{Binder, MAX_EXPR_DEPTH};
 use crate::cancel;
@@ -23,7 +24,7 @@ impl Binder<'_> {
             Err(crate::front::too_deep())
         } else {
             // The parser's tree finds the place of an expression by going down into it, on what is left of the stack.
-            stacker::maybe_grow(1 << 20, 8 << 20, || self.at_site(e, Self::expr_inner))
+            stacker::maybe_grow(1 << 20, 8 << 20, || self.with_qualifier(Qualifier::of(e), |b| b.at_site(e, Self::expr_inner)))
         };
         self.expr_depth -= 1;
         result.inspect(|bound| {
@@ -271,7 +272,7 @@ impl Binder<'_> {
         if let Some(operator) = self.user_operator(name, &[l.ty(), r.ty()], left)? {
             return self.apply_user_operator(&operator, vec![l, r], left);
         }
-        let resolved = match resolve_operator(name, Some(l.ty()), r.ty()) {
+        let resolved = match self.visible_operator(name, l.ty(), r.ty()) {
             Ok(resolved) => resolved,
             Err(error) => {
                 let error = match self.source.position_after(left) {
@@ -378,7 +379,7 @@ impl Binder<'_> {
         if types.into_iter().any(is_shape) || has_no_common_type {
             return self.distinct_by_operator(left, right, l, r, negated);
         }
-        let resolved = resolve_operator("=", Some(left.ty()), right.ty()).map_err(|x| self.at(l, x))?;
+        let resolved = self.visible_operator("=", left.ty(), right.ty()).map_err(|x| self.at(l, x))?;
         let (a, b) = (resolved.call.arg_types[0], resolved.call.arg_types[1]);
         let mut left = self.coerce(left, a, l)?;
         let mut right = self.coerce(right, b, r)?;

@@ -151,7 +151,7 @@ impl Binder<'_> {
         for (_, l, r) in &merged {
             [*l, *r].into_iter().for_each(|column| self.asked.read(column));
             let (a, b) = (self.column_expr(*l), self.column_expr(*r));
-            on.push(self.operator("=", a, b, span, span)?);
+            on.push(self.with_qualifier(super::citext::Qualifier::None, |binder| binder.operator("=", a, b, span, span))?);
         }
         let (mut star, mut computed) = (Vec::new(), Vec::new());
         for (name, l, r) in &merged {

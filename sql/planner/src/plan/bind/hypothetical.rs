@@ -11,6 +11,7 @@ use sqlparser::tokenizer::Span;
 
 use super::Binder;
 use super::arguments::Args;
+use super::citext::Fallback;
 use super::sort_operator::{is_descending, sort_operator};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::parse_expression;
@@ -127,6 +128,8 @@ impl Binder<'_> {
             _ => f.filter.as_deref().map(CloneTree::clone_tree),
         };
         let tree = with_parts(&text, part)?;
-        self.expr(&tree)
+        // The formula's comparisons stand for the order of the keys, so they must not become those of `text`.
+        let fallback = if self.citext_fallback == Fallback::Text { Fallback::Refused } else { self.citext_fallback };
+        self.with_citext_fallback(fallback, |binder| binder.expr(&tree))
     }
 }

@@ -153,13 +153,18 @@ impl Binder<'_> {
     fn bind_body(&mut self, call: &Call, parsed: &Parsed) -> Option<Expr> {
         let routine = &call.routine;
         let inputs = routine.parameters.iter().zip(&call.callee.parameters).filter(|(parameter, _)| parameter.mode.is_input());
-        let variables = Arc::new(Variables::of_parameters(&routine.name, inputs.map(|(parameter, ty)| (parameter.name.as_str(), *ty))));
+        let caller_keeps = self.variables.as_ref().map_or_else(|| super::is_restoring(self.cx.session), |caller| caller.keeps_citext);
+        let variables = Variables::of_parameters(&routine.name, inputs.map(|(parameter, ty)| (parameter.name.as_str(), *ty)));
+        let variables = Arc::new(variables.with_keeps_citext(routine.keeps_citext(caller_keeps)));
         let mut params = Vec::new();
         let mut inner = Binder::new(self.cx, &parsed.source, &mut params).with_variables(Some(variables.clone()));
         inner.inlining = self.inlining.iter().copied().chain([routine.id]).collect();
         (inner.inlinings_left, inner.options, inner.expr_depth) = (self.inlinings_left, self.options, self.expr_depth);
         (inner.follows_release, inner.fixed_release) = (self.follows_release, routine.fixed_release().or(self.fixed_release));
         inner.finds_routines = matches!(routine.body, Body::Source(_)) && !self.options.is_persistent;
+        if !variables.keeps_citext {
+            inner.citext_fallback = super::citext::Fallback::Text;
+        }
         let place = Some("an inlined function");
         inner.scopes.push(Scope { no_aggregates: place, no_windows: place, no_sets: place, ..Scope::default() });
         let body = inner.expr(only_expression(parsed)?);

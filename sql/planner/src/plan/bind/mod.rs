@@ -8,7 +8,7 @@
 //!   query      WITH, set operations, VALUES, ORDER BY, LIMIT, locking; search: SEARCH and CYCLE
 //!   select     one SELECT: windows, DISTINCT, the select list; output names are in `names`
 //!   system_columns   ctid, xmin, xmax; ctid_lookup: conditions on ctid as conditions on the key
-//!   citext           the operators of `text` over `citext`
+//!   citext           the operators and functions of `text` over `citext`
 //!   sort_operator    ORDER BY … USING
 //!   group      GROUP BY, grouping sets; group_matching: which expressions equal a group
 //!   locking    FOR UPDATE and its kin; cursor_key: the keys of a cursor's rows
@@ -125,6 +125,7 @@ use crate::plan::asked::{Asked, Asking};
 use crate::types::DataType;
 use crate::types::own::{OwnKind, attributes};
 
+pub use citext::{GENERATED_SQL, is_restoring};
 pub use names::name_of;
 pub(super) use once::first_free_slot;
 pub use overloads::variadic_element;
@@ -230,6 +231,11 @@ fn with_options(
         binder.finds_routines = cx.role.is_some() || options.is_stored;
         binder.follows_release = cx.role.is_some();
         binder.fixed_release = parsed.variables.as_ref().and_then(|variables| variables.fixed_release);
+        let is_generated = parsed.source.text().starts_with(GENERATED_SQL);
+        let keeps_citext = is_generated || parsed.variables.as_ref().is_some_and(|variables| variables.keeps_citext);
+        if !options.is_stored && !keeps_citext {
+            binder.citext_fallback = citext::Fallback::Text;
+        }
         let bound = binder.statement(tree);
         *reuses_parameter |= binder.wanted.parameter_order;
         let bound = bound?;
@@ -324,6 +330,10 @@ pub struct Binder<'a> {
     pub(super) has_type_collations: bool,
     /// The text is a user's, in which names can mean users' routines.
     pub(super) finds_routines: bool,
+    /// What happens in such a text if the search path lacks the schema of `citext`.
+    pub(super) citext_fallback: citext::Fallback,
+    /// The qualifier of the operator or function that is being resolved.
+    pub(super) qualifier: citext::Qualifier,
     /// Functions give the results of the session's `postgresql_version` (see `release`).
     pub(super) follows_release: bool,
     /// They give those of this release instead, in the body of an immutable routine.
@@ -392,6 +402,8 @@ impl<'a> Binder<'a> {
             has_case: false,
             has_type_collations: false,
             finds_routines: true,
+            citext_fallback: citext::Fallback::Never,
+            qualifier: citext::Qualifier::None,
             follows_release: false,
             fixed_release: None,
             parameter_modifiers: Vec::new(),

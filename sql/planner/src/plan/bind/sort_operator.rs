@@ -64,6 +64,9 @@ impl Binder<'_> {
         if ty.stored() == DataType::CITEXT && (operator.starts_with('~') || !schema.is_empty()) {
             return self.unsupported(span, "ORDER BY … USING with a pattern operator or a qualified operator over citext");
         }
+        if ty.stored() == DataType::CITEXT && self.falls_back_to_text(operator)? {
+            return self.unsupported(span, "ORDER BY … USING over citext while its schema is not in the search path");
+        }
         resolve_operator(operator, Some(ty), ty).map_err(|error| self.at(span, error))?;
         if matches!(operator, "<" | ">" | "~<~" | "~>~") && !is_shape(ty.stored()) {
             return Ok(());

@@ -395,7 +395,7 @@ impl Binder<'_> {
     }
 
     fn in_array(&mut self, left: Expr, items: Vec<(Expr, Span)>, common: DataType, span: Span) -> Result<Expr> {
-        let call = resolve_operator("=", Some(if left.ty() == DataType::UNKNOWN { common } else { left.ty() }), common)?.call;
+        let call = self.visible_operator("=", if left.ty() == DataType::UNKNOWN { common } else { left.ty() }, common)?.call;
         let left = self.coerce(left, call.arg_types[0], span)?;
         let mut elements = Vec::with_capacity(items.len());
         for (item, span) in items {
@@ -432,7 +432,7 @@ impl Binder<'_> {
         if let Some(operator) = self.user_operator(&name, &[l.ty(), element], span)? {
             return self.array_by_user(&operator, l, r, all, span);
         }
-        let resolved = resolve_operator(&name, Some(l.ty()), element).map_err(|e| self.at(span, e))?;
+        let resolved = self.visible_operator(&name, l.ty(), element).map_err(|e| self.at(span, e))?;
         if resolved.call.returns != DataType::BOOL {
             return self.fail(span, SqlState::WRONG_OBJECT_TYPE, "op ANY/ALL (array) requires operator to yield boolean");
         }
@@ -476,7 +476,7 @@ impl Binder<'_> {
         let mut coerced = Vec::new();
         let mut casts: Vec<(ColId, DataType)> = Vec::new();
         for (l, (ty, col)) in lefts.into_iter().zip(types.iter().zip(&cols)) {
-            let resolved = resolve_operator(name, Some(l.ty()), *ty).map_err(|e| self.at(span, e))?;
+            let resolved = self.visible_operator(name, l.ty(), *ty).map_err(|e| self.at(span, e))?;
             if resolved.call.returns != DataType::BOOL {
                 return self.fail(span, SqlState::DATATYPE_MISMATCH, format!("operator {name} must return type boolean"));
             }
@@ -605,7 +605,7 @@ impl Binder<'_> {
         if let Some(equal) = self.user_operator("=", &[left.ty(), right.ty()], span)? {
             return self.null_if_by_user(&equal, [left, right], span);
         }
-        let resolved = resolve_operator("=", Some(left.ty()), right.ty()).map_err(|e| self.at(span, e))?;
+        let resolved = self.visible_operator("=", left.ty(), right.ty()).map_err(|e| self.at(span, e))?;
         let mut once = self.once([]);
         // A composite value is compared as a record, and keeps its type.
         let compared = resolved.call.arg_types[0];

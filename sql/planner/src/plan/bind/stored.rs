@@ -6,6 +6,7 @@ use sqlparser::ast::{self, ObjectName, ObjectNamePart, Spanned, TableFactor};
 use sqlparser::tokenizer::Span;
 
 use super::Binder;
+use super::citext::Fallback;
 use super::recording::Recording;
 use super::scope::{Found, RelEntry, RelKind, Scope, ScopeCol};
 use crate::catalog::collation::Order;
@@ -251,6 +252,11 @@ pub(super) fn bind_scalar(
     binder.options.is_persistent = purpose.immutability_error().is_some();
     binder.recording = matches!(manner, Manner::Recorded | Manner::Migrated).then(Box::default);
     binder.finds_routines = !matches!(manner, Manner::Stored | Manner::Migrated);
+    binder.citext_fallback = match (manner, purpose) {
+        (Manner::Recorded, _) => Fallback::of_definition(cx.session),
+        (Manner::Written, Purpose::CopyFilter | Purpose::Other) => Fallback::Text,
+        _ => Fallback::Never,
+    };
     if manner == Manner::NotInlined {
         binder.inlinings_left = 0;
     }
@@ -452,6 +458,9 @@ fn bind_query(
     let mut params = Vec::new();
     let mut binder = Binder::new(cx, source, &mut params).with_variables(written.variables.clone());
     binder.finds_routines = !recording.migrates;
+    if !recording.is_check {
+        binder.citext_fallback = Fallback::of_definition(cx.session);
+    }
     binder.recording = Some(recording);
     let bound = binder.statement(query)?;
     check_known_to_all_nodes(&binder)?;

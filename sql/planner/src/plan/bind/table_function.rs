@@ -6,6 +6,7 @@ use sqlparser::tokenizer::Span;
 use super::Binder;
 use super::arguments::Args;
 use super::call::{in_information_schema, is_in_schema, is_syntax, set_columns};
+use super::citext::Qualifier;
 use super::from::FromItem;
 use super::records::{self, Defined};
 use super::routine::Call;
@@ -118,6 +119,7 @@ impl Binder<'_> {
             }
         }
         let (bound, variadic) = self.bound_args(&function, args, span)?;
+        let bound = self.with_qualifier(Qualifier::of_function(name), |b| b.citext_arguments(&function, bound))?;
         if let Some(call) = self.query_function(&function, &bound, defined, span)? {
             let alias = alias.filter(|a| !a.name.value.is_empty());
             let item = self.routine_item(call, ordinality, alias.map(|a| a.name.value.as_str()));
@@ -299,6 +301,7 @@ impl Binder<'_> {
             _ => return self.fail(span, SqlState::UNDEFINED_FUNCTION, format!("function {}() does not exist", shown(&f.name))),
         };
         let (bound, variadic) = self.bound_args(&name, list, span)?;
+        let bound = self.with_qualifier(Qualifier::of_function(&f.name), |b| b.citext_arguments(&name, bound))?;
         if let Some(call) = self.query_function(&name, &bound, &definitions(columns), span)? {
             return Ok(vec![Member::Routine(call, collations(columns))]);
         }
@@ -425,7 +428,8 @@ impl Binder<'_> {
                     (Rel::Function { function: FunctionRef(self.of_release(call.def, &args)), args, cols: ids, ordinality }, cols, scalar)
                 }
                 _ => {
-                    let value = self.call_variadic(name, bound, variadic, span)?;
+                    // The caller knows the qualifier, and has cast the `citext` arguments if they need it.
+                    let value = self.with_qualifier(Qualifier::Other, |b| b.call_variadic(name, bound, variadic, span))?;
                     let id = self.column_for(shown.clone(), &value);
                     let mut exprs = vec![(id, value)];
                     let mut cols = vec![ScopeCol { name: shown.clone(), id }];

@@ -3,6 +3,7 @@
 use sqlparser::ast::{self, Spanned};
 
 use super::Binder;
+use super::citext::Fallback;
 use super::recording::Recording;
 use super::scope::{RelEntry, RelKind, Scope, ScopeCol, idents};
 use super::stored::{Named, resolve_collations};
@@ -53,6 +54,9 @@ fn bind(
     }
     let mut params = Vec::new();
     let mut binder = Binder::new(cx, source, &mut params);
+    if recording.is_some() {
+        binder.citext_fallback = Fallback::of_definition(cx.session);
+    }
     binder.recording = recording;
     binder.options.explicit_collations = true;
     let entries = vec![binder.trigger_row(relation, "old"), binder.trigger_row(relation, "new")];

@@ -12,6 +12,7 @@ use sqlparser::tokenizer::{Location, Span};
 
 use super::Binder;
 use super::arguments::Args;
+use super::citext::Fallback;
 use super::expr::call_expr;
 use super::names::{StarNames, column_name};
 use super::overloads::Candidates;
@@ -165,7 +166,7 @@ impl<'a> Binder<'a> {
     /// Does `work` with the built-in operators and casts alone.
     pub(super) fn built_in_only<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {
         let saved = (std::mem::take(&mut self.user_objects), std::mem::take(&mut self.site));
-        let out = self.among_casts(work);
+        let out = self.with_citext_fallback(Fallback::Never, |binder| binder.among_casts(work));
         (self.user_objects, self.site) = saved;
         out
     }

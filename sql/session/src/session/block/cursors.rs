@@ -23,7 +23,8 @@ impl BlockHost<'_> {
         let variables = Arc::new(
             variables_of(&self.names, piece.sight, self.conflict, frame)
                 .with_transition(self.session.env.routines.transition.clone())
-                .with_fixed_release(self.session.env.routines.fixed_release),
+                .with_fixed_release(self.session.env.routines.fixed_release)
+                .with_keeps_citext(self.session.env.routines.keeps_citext),
         );
         let query = Parsed { variables: Some(variables.clone()), ..piece.parsed.clone()? };
         let values = || -> Arc<[Datum]> { variables.used().iter().map(|used| frame.used(*used)).collect() };

@@ -130,7 +130,8 @@ impl<'a> BlockHost<'a> {
         let variables = Arc::new(
             variables_of(&self.names, piece.sql.sight, self.conflict, frame)
                 .with_transition(self.session.env.routines.transition.clone())
-                .with_fixed_release(self.session.env.routines.fixed_release),
+                .with_fixed_release(self.session.env.routines.fixed_release)
+                .with_keeps_citext(self.session.env.routines.keeps_citext),
         );
         let planned = match &mut piece.sql.parsed {
             Ok(parsed) => {

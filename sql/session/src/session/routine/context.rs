@@ -23,6 +23,7 @@ pub(super) struct Outside {
     catalog_at: Option<Timestamp>,
     is_definer: bool,
     fixed_release: Option<crate::types::release::Release>,
+    keeps_citext: bool,
     identity: Option<Identity>,
     /// The transaction's mode, if the routine has a `SET` clause for it.
     read_only: Option<bool>,
@@ -62,6 +63,7 @@ impl Session {
         let view = is_frozen.then(|| self.transaction().kv.view());
         let (snapshot, catalog_at) = (view.and_then(|view| self.callers_snapshot(view)), is_frozen.then(|| self.transaction().catalog_at));
         let routines = &mut self.env.routines;
+        let caller_keeps_citext = if routines.depth == 0 { crate::plan::bind::is_restoring(&self.env.view) } else { routines.keeps_citext };
         routines.depth += 1;
         let caller = routines.caller.take();
         let frozen = std::mem::replace(&mut routines.frozen, view);
@@ -73,6 +75,7 @@ impl Session {
             caller,
             catalog_at,
             fixed_release,
+            keeps_citext: std::mem::replace(&mut routines.keeps_citext, routine.keeps_citext(caller_keeps_citext)),
             is_definer: routines.is_definer,
             identity: None,
             read_only: None,
@@ -114,6 +117,7 @@ impl Session {
         (routines.depth, routines.frozen, routines.is_definer) = (routines.depth - 1, outside.frozen, outside.is_definer);
         (routines.fixed_release, routines.caller) = (outside.fixed_release, outside.caller);
         routines.frozen_snapshot = outside.frozen_snapshot;
+        routines.keeps_citext = outside.keeps_citext;
         outside.catalog_at.into_iter().for_each(|before| self.forget_older_catalog(before));
         let Some(identity) = outside.identity else { return };
         if let Some((txn, read_only)) = self.txn.as_mut().zip(outside.read_only) {

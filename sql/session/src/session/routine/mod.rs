@@ -74,6 +74,8 @@ pub struct Routines {
     pub(super) transition: Option<Arc<TransitionNames>>,
     /// [`Routine::fixed_release`] of the innermost routine.
     pub(super) fixed_release: Option<crate::types::release::Release>,
+    /// [`Routine::keeps_citext`] of the innermost routine.
+    pub(super) keeps_citext: bool,
     pub(super) notices: notices::Queue,
     /// The event of the innermost event trigger.
     pub(super) event: CurrentEvent,
@@ -91,6 +93,7 @@ impl Routines {
         (self.depth, self.frozen, self.is_definer, self.retries_outside, self.caller) = (0, None, false, false, None);
         (self.is_restricted, self.frozen_snapshot) = (false, None);
         (self.fixed_release, self.probe) = (None, None);
+        self.keeps_citext = false;
         self.in_use.clear();
         self.stack.truncate(0);
         self.transition = None;

@@ -232,7 +232,7 @@ impl Job<'_> {
     async fn on_table(&mut self, command: &str, condition: &str) -> Result<Vec<Vec<String>>> {
         let Target { id, name, only, is_unpinned, .. } = &self.target;
         let is_same_table = format!("{}::regclass::oid = {id}::oid", quote_literal(name));
-        let mark = if *is_unpinned { "" } else { PINNED_BODY };
+        let mark = if *is_unpinned { crate::plan::bind::GENERATED_SQL } else { PINNED_BODY };
         let sql = format!("{mark}{command} FROM {only}{name} WHERE {condition} AND {is_same_table}");
         Ok(self.query(&sql).await?.rows)
     }

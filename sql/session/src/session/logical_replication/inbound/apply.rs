@@ -332,7 +332,7 @@ impl<'w> Applier<'w> {
         let (key, mut result) = ((sql, types), TextRows::default());
         if !self.statements.contains_key(&key) {
             let name = format!("change_{}", self.statements.len());
-            self.session.parse(&name, &key.0, &key.1).await?;
+            self.session.parse(&name, &format!("{}{}", crate::plan::bind::GENERATED_SQL, key.0), &key.1).await?;
             self.statements.insert(key.clone(), name);
         }
         self.session.bind("", self.statements.get(&key).map_or("", String::as_str), &[], &values, &[]).await?;
