@@ -5,7 +5,7 @@ usage: pgregress.py URL [--tests a,b,c] [--skip a,b] [--out DIR] [--stmt-timeout
        pgregress.py URL --record     # URL is PostgreSQL 15: (re)write the baseline beside this script; twice marks unstable ones
   URL: postgresql://USER@HOST:PORT/DB, a superuser; the script drops and creates databases `regression` and `pgr_base`.
   --git DIR --commit C: where the test files are read from: the git directory of a clone of PostgreSQL's repository (commit: the
-  last one before 16 branched); --src DIR: an unpacked src/test/regress instead. None of its files is copied into this tree.
+  tag of 15.20, whose files the baseline is of); --src DIR: an unpacked src/test/regress instead. None of its files is copied into this tree.
 
 Each file runs in a fresh database (template pgr_base, made by test_setup.sql, else by running test_setup again; then the
 files it depends on) through one `psql -a -q`, fed unit by unit (a unit: the lines up to the end of a statement, COPY data
@@ -40,7 +40,7 @@ ap.add_argument("--skip", default="")
 ap.add_argument("--out", default="/tmp/pgregress-out")
 ap.add_argument("--record", action="store_true")
 ap.add_argument("--git", default="")
-ap.add_argument("--commit", default="d31d30973a^")
+ap.add_argument("--commit", default="REL_15_20")
 ap.add_argument("--src", default="")
 ap.add_argument("--stmt-timeout", type=float, default=20)
 ap.add_argument("--file-limit", type=float, default=300)
