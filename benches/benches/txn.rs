@@ -8,8 +8,8 @@ use criterion::{Criterion, criterion_group, criterion_main};
 use meridian_clock::{Clock, Entropy, SharedHostClock, TaskGroup};
 use meridian_storage::Key;
 use meridian_storage::memory::MemoryEngine;
-use meridian_txn::api::{Columns, Expect, Get, Kv, LockStrength, LockWait, Locking, TxnOptions};
-use meridian_txn::{Node, solo};
+use meridian_txn::api::{Columns, Expect, Get, LockStrength, LockWait, Locking, TxnOptions};
+use meridian_txn::{Kv, solo};
 use tokio::runtime::Runtime;
 
 const KEYS: usize = 10_000;
@@ -22,7 +22,7 @@ fn value() -> Bytes {
     Bytes::from_static(&[b'v'; 100])
 }
 
-async fn store() -> Arc<Node> {
+async fn store() -> Arc<Kv> {
     let clock = Clock::new(Arc::new(SharedHostClock)).expect("the host has a clock");
     let node = solo::start(Arc::new(MemoryEngine::new()), clock, &Entropy::seeded(1), TaskGroup::new());
     for n in 0..KEYS {
@@ -31,13 +31,13 @@ async fn store() -> Arc<Node> {
     node
 }
 
-async fn put(node: &Node, n: usize) {
+async fn put(node: &Kv, n: usize) {
     let mut txn = node.begin(TxnOptions::default());
     txn.put(key(n), value(), Expect::AsRead).expect("buffers");
     txn.commit().await.expect("nobody is in the way");
 }
 
-async fn read(node: &Node, n: usize, lock: Option<Locking>) {
+async fn read(node: &Kv, n: usize, lock: Option<Locking>) {
     let mut txn = node.begin(TxnOptions::default());
     let gets = vec![Get { key: key(n), lock, columns: Columns::All }];
     txn.get(gets).await.expect("reads");
@@ -48,7 +48,7 @@ async fn read(node: &Node, n: usize, lock: Option<Locking>) {
 }
 
 /// What an UPDATE of one row is: a locking read, a write, a commit in one phase that validates what was read.
-async fn update(node: &Node, n: usize) {
+async fn update(node: &Kv, n: usize) {
     let lock = Some(Locking { strength: LockStrength::NoKeyUpdate, wait: LockWait::Block(None) });
     let mut txn = node.begin(TxnOptions::default());
     txn.get(vec![Get { key: key(n), lock, columns: Columns::All }]).await.expect("locks");

@@ -26,7 +26,7 @@ use hlc_gen::{HlcGenerator, HlcTimestamp};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::controls::{self, Control};
+use crate::controls::Control;
 use crate::course::Keeping;
 use crate::mark::Mark;
 use crate::steady::Steady;
@@ -136,7 +136,7 @@ impl Clock {
         if HlcTimestamp::try_from(start.as_raw()).is_err() || start == Timestamp::ZERO {
             return Err(ClockError::Source(format!("the clock reads {} ns, outside the years 2024 to 2109", reading.unix_nanos)));
         }
-        let steady = if controls::off(Control::SteadyTime) { None } else { Steady::start(&*source, keeping, mark)? };
+        let steady = if Control::SteadyTime.is_off() { None } else { Steady::start(&*source, keeping, mark)? };
         Ok(Clock {
             inner: Arc::new(Inner {
                 source,

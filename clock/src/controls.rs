@@ -3,18 +3,14 @@
 //! A checker that finds nothing proves something only if it would have found something. So every rule has a switch, and a test that runs with the rule
 //! switched off and demands an anomaly. `tests/tests/controls.rs` has the workload and the seed of each.
 //!
-//! Switches are per thread, since a simulated cluster lives on one thread. They exist in debug builds only. In a release build [`off`] is the constant
+//! Switches are per thread, since a simulated cluster lives on one thread. They exist in debug builds only. In a release build [`Control::is_off`] is the constant
 //! `false`, nothing could set a switch, and the branches that ask vanish.
-//!
-//! [`Control`] is released and exhaustive, so it gets no further variants. New switches are variants of [`Mechanism`].
 
-mod mechanism;
+use strum::{Display, EnumString, VariantArray};
 
-pub use mechanism::Mechanism;
-
-/// A mechanism that can be taken out.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[repr(u8)]
+/// A mechanism that can be taken out. Its name parses in any case.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Display, EnumString, VariantArray)]
+#[strum(ascii_case_insensitive)]
 pub enum Control {
     /// T1, C1: a transaction reads at `now().latest` of its start. Off: at `now().earliest`.
     StartAtLatest,
@@ -140,78 +136,99 @@ pub enum Control {
     ChunkTags,
     /// X1: a transaction that ended after a snapshot counts as open in it.
     EndedIds,
+    /// A child's writer locks the row of a parent that it finds in a secondary index. Off: it locks only the index entry.
+    ParentRowLock,
+    /// An online index build waits for a lock only while it holds no other. Off: it waits with its rows locked.
+    IndexBuildYields,
+    /// The deadlock detector separates an attempt from its session once its outcome is decided. Off: only once its intents are resolved.
+    DecidedAttempts,
+    /// System ranges have as many voters as the most replicated table, and five on five nodes. Off: they have the default number.
+    SystemReplication,
+    /// A request to an unreachable node goes through any node that reaches it. Off: only through a voter of its range.
+    Relays,
+    /// Raft's workers bound their rounds and pace elections, and heartbeats do not wait for them. Off: none of this.
+    ElectionPacing,
+    /// A read mark that the timestamp cache evicts raises the low-water mark. Off: the cache forgets the read.
+    EvictedReads,
+    /// A leaseholder loads a block that is not in the cache, and evaluates the request again. Off: a point read takes a miss for "no row".
+    MissedReads,
+    /// H1: a writer that replaces the intent of a committed transaction writes that intent's version. Off: the version is lost.
+    RowHandover,
+    /// The node that runs a delegated commit validates its reads first. Off: it only writes.
+    DelegatedValidation,
+    /// RF1: rows move with the parent that gives them their region. Off: they stay behind.
+    RowsFollowParent,
+    /// RS1: a row outside the region that owns its key keeps a claim there. Off: it writes none.
+    KeyClaims,
+    /// The remover of a row of a GLOBAL table waits for the writers of its children at all gateways. Off: it does not.
+    GlobalParentLocks,
+    /// A commit above the snapshot of a unique check in another region validates that key. Off: it relies on the lock alone.
+    AbsentKeyValidation,
+    /// J1: the commits of a job validate its owner. Off: a former owner commits until it notices.
+    JobFence,
+    /// B4: a layer of a backup names the spans that it has, and the archiver copies the others later. Off: it claims all of them.
+    LayerCoverage,
+    /// O3: a poll for commit entries ends below one whose transaction is undecided. Off: it skips that entry.
+    UndecidedEntries,
+    /// E1: a leaf transaction reads at the snapshot of its root. Off: it takes a snapshot of its own.
+    LeafSnapshot,
+    /// E2: the root validates the reads of its leaves. Off: it forgets them.
+    LeafReads,
+    /// E3: the root itself reads the spans that it has written. Off: a leaf does.
+    LeafOwnWrites,
+    /// E4: the gateway runs a fragment whose node has not answered. Off: it goes without those rows.
+    FragmentRetry,
+    /// Y1: a replica flushes the mark of a snapshot, and a checksum entry, before it ingests a file. Off: the file may be durable without them.
+    FlushBeforeIngest,
+    /// Y2: ingested rows lie above the closed timestamp and all reads. Off: they get the timestamp at which their transaction began.
+    IngestTimestamp,
+    /// Y3: a transaction reads its ingested rows above its snapshot. Off: at its snapshot.
+    IngestedReads,
+    /// Y4: the leaseholder refuses an ingested key that has a version. Off: it writes another version.
+    IngestedDuplicates,
+    /// Y5: a commit deletes the owner record of its new storage, unless cleanup has changed that. Off: it deletes it in any state.
+    StorageOwner,
+    /// W6: a page is written only if nothing in its span has changed since it was read. Off: over newer versions too.
+    PageUnchanged,
+    /// W7: the gateway fences a page that is not confirmed, and then looks whether it was written. Off: it takes the page for refused.
+    PageFence,
+    /// E5: the reader of an exchange fails unless it gets the last chunk of every output. Off: it takes a lost output for an empty one.
+    ExchangeEnd,
+    /// R7: a READ COMMITTED statement validates the rows under the buffered writes that it reads. Off: only the commit does.
+    OverlaidRows,
+    /// G6: weak locks move from the fast path into the lock table before a global lock enters it. Off: that lock does not see them.
+    FastPathLocks,
+    /// G7: a relayed read extends a gateway's lease from the timestamp of that read. Off: from its arrival.
+    RelayedTimestamp,
+    /// The gateways of a large cluster renew their leases through relays. Off: each reads the rows of all members itself.
+    LeaseRelays,
+    /// The nodes of a large cluster pass changes of status on to a few neighbours. Off: each sends heartbeats to all others.
+    StatusOverlay,
+    /// The replicas of a range stay within one copyset. Off: they go to any node.
+    Copysets,
+    /// S2: a caller shares only a request for numbers that has not been sent. Off: it also shares the one in flight.
+    UnsentCounts,
+    /// A call waits while its node confirms the lease. Off: it times out, however long the request needs.
+    LeaseProbes,
+    /// R8: an insert waits for the writer of the row that has its unique key. Off: a taken key is the final answer.
+    KeyWriters,
+    /// A writer removes the index entries that the row's companion lists. Off: those that it computes.
+    IndexCompanions,
+    /// A transaction with several confinements commits by its record alone, at a public key. Off: it stages, at a written key.
+    DetachedAnchors,
 }
 
 impl Control {
     /// All of them.
-    pub const ALL: [Control; 62] = [
-        Control::StartAtLatest,
-        Control::ReadIntents,
-        Control::ReplyRule,
-        Control::TimestampCache,
-        Control::Validation,
-        Control::LockValidation,
-        Control::NewestVersion,
-        Control::RecordFirst,
-        Control::RecoveryCas,
-        Control::Prevention,
-        Control::PushRecord,
-        Control::Replay,
-        Control::SeenVersions,
-        Control::LeasePromise,
-        Control::VotePromise,
-        Control::LowWater,
-        Control::HandOver,
-        Control::TableLocks,
-        Control::GatewayLease,
-        Control::CatalogAnnouncement,
-        Control::CatalogRebase,
-        Control::LogSync,
-        Control::ClosedTimestamp,
-        Control::SplitBinding,
-        Control::Checksums,
-        Control::Protection,
-        Control::SteadyTime,
-        Control::LogDamage,
-        Control::CounterRow,
-        Control::ClosedStays,
-        Control::MergeTogether,
-        Control::DiskFailover,
-        Control::UnbrokenLocks,
-        Control::SnapshotAfterLock,
-        Control::MovedRows,
-        Control::StatementSnapshot,
-        Control::ConstraintPointReads,
-        Control::IndexEntryOwner,
-        Control::NestedWrites,
-        Control::ExclusionClaims,
-        Control::SingleChange,
-        Control::InvalidIndexes,
-        Control::NotificationOrder,
-        Control::NotificationLoss,
-        Control::NotificationLease,
-        Control::PeriodLocks,
-        Control::PartitionExits,
-        Control::XminWaitsForWriters,
-        Control::CtidChecksum,
-        Control::RestartReads,
-        Control::PlanSnapshot,
-        Control::SpilledReads,
-        Control::SpilledRollback,
-        Control::SpilledLocks,
-        Control::CommittedIntents,
-        Control::ExportedPast,
-        Control::FirstIngested,
-        Control::ForwardOnce,
-        Control::AllBuckets,
-        Control::CombinedAnswers,
-        Control::ChunkTags,
-        Control::EndedIds,
-    ];
+    pub const ALL: &[Control] = Control::VARIANTS;
 
-    /// The control named so (as `Debug` prints it, in any case).
-    pub fn named(name: &str) -> Option<Control> {
-        Control::ALL.into_iter().find(|control| format!("{control:?}").eq_ignore_ascii_case(name))
+    /// Whether it is switched off on this thread: never, in a release build.
+    #[inline]
+    pub fn is_off(self) -> bool {
+        #[cfg(debug_assertions)]
+        return switches::is_off(self);
+        #[cfg(not(debug_assertions))]
+        false
     }
 }
 
@@ -220,39 +237,28 @@ mod switches {
     use std::cell::RefCell;
     use std::marker::PhantomData;
 
-    use super::{Control, Mechanism};
+    use super::Control;
 
     thread_local! {
-        static OFF: RefCell<Vec<Mechanism>> = const { RefCell::new(Vec::new()) };
+        static OFF: RefCell<Vec<Control>> = const { RefCell::new(Vec::new()) };
     }
 
-    pub(super) fn is_off(mechanism: Mechanism) -> bool {
+    pub(super) fn is_off(control: Control) -> bool {
         // A destructor may ask while its thread ends.
-        OFF.try_with(|off| off.borrow().contains(&mechanism)).unwrap_or(false)
-    }
-
-    /// Whether a mechanism is switched off on this thread.
-    #[inline]
-    pub fn off(control: Control) -> bool {
-        is_off(control.into())
+        OFF.try_with(|off| off.borrow().contains(&control)).unwrap_or(false)
     }
 
     /// Switches mechanisms off on this thread until the guard is dropped.
     pub fn switch_off(controls: &[Control]) -> SwitchedOff {
-        switch_off_mechanisms(&controls.iter().copied().map(Mechanism::from).collect::<Vec<_>>())
-    }
-
-    /// [`switch_off`] for any mechanisms.
-    pub fn switch_off_mechanisms(mechanisms: &[Mechanism]) -> SwitchedOff {
         let before = OFF.with_borrow(Vec::clone);
-        OFF.with_borrow_mut(|off| off.extend(mechanisms));
+        OFF.with_borrow_mut(|off| off.extend(controls));
         SwitchedOff { before, _thread: PhantomData }
     }
 
     /// Switches everything on again as it was when dropped. Bound to its thread.
     #[derive(Debug)]
     pub struct SwitchedOff {
-        before: Vec<Mechanism>,
+        before: Vec<Control>,
         _thread: PhantomData<*const ()>,
     }
 
@@ -264,30 +270,27 @@ mod switches {
 }
 
 #[cfg(debug_assertions)]
-pub use switches::{SwitchedOff, off, switch_off, switch_off_mechanisms};
-
-/// Whether a mechanism is switched off: never, in a release build.
-#[cfg(not(debug_assertions))]
-#[inline(always)]
-pub const fn off(_: Control) -> bool {
-    false
-}
+pub use switches::{SwitchedOff, switch_off};
 
 #[cfg(all(test, debug_assertions))]
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_switch_is_bound_to_its_thread_and_its_guard() {
-        let guard = switch_off(&[Control::ReplyRule, Control::Checksums]);
-        assert!(off(Control::ReplyRule) && off(Control::Checksums) && !off(Control::Validation));
-        assert!(std::thread::spawn(|| !off(Control::ReplyRule)).join().unwrap());
-        drop(guard);
-        assert!(Control::ALL.into_iter().all(|control| !off(control)));
+    fn switched_off() -> Vec<Control> {
+        Control::ALL.iter().copied().filter(|control| control.is_off()).collect()
     }
 
     #[test]
-    fn every_control_has_a_name() {
-        assert!(Control::ALL.into_iter().all(|control| Control::named(&format!("{control:?}").to_lowercase()) == Some(control)));
+    fn a_switch_is_bound_to_its_thread_and_its_guard() {
+        let guard = switch_off(&[Control::ReplyRule, Control::Checksums]);
+        assert_eq!(switched_off(), [Control::ReplyRule, Control::Checksums]);
+        assert_eq!(std::thread::spawn(switched_off).join().unwrap(), []);
+        drop(guard);
+        assert_eq!(switched_off(), []);
+    }
+
+    #[test]
+    fn a_name_parses_in_any_case() {
+        assert_eq!("pagefence".parse(), Ok(Control::PageFence));
     }
 }

@@ -24,12 +24,10 @@ mod physical;
 pub mod polls;
 #[cfg(test)]
 mod scenarios;
-#[doc(hidden)]
 pub mod sharded;
 mod steady;
 pub mod stop;
 mod task;
-#[doc(hidden)]
 pub mod thresholds;
 mod timestamp;
 pub mod trace;
@@ -41,9 +39,3 @@ pub use mark::Mark;
 pub use physical::{ManualClock, PhysicalClock, PhysicalReading, SimulatedClock};
 pub use task::TaskGroup;
 pub use timestamp::Timestamp;
-
-/// The former name of [`active_clients`].
-#[deprecated(note = "renamed to `active_clients`")]
-pub mod company {
-    pub use crate::active_clients::{is_single as is_alone, reset as is_unknown, set as at_work};
-}

@@ -21,7 +21,6 @@ pub fn thread_number() -> usize {
 
 /// State in parts, each under its own mutex.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Sharded<T>(Box<[CachePadded<Mutex<T>>]>);
 
 impl<T: Default> Default for Sharded<T> {
@@ -44,7 +43,6 @@ impl<T> Sharded<T> {
 
 /// A reader-writer lock with sharded readers, for state that rarely changes. It is not reentrant, and a panic does not poison it.
 #[derive(Debug, Default)]
-#[non_exhaustive]
 pub struct ReadMostly<T>(ShardedLock<T>);
 
 impl<T> ReadMostly<T> {

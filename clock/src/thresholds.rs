@@ -48,7 +48,6 @@ thread_local! {
 }
 
 /// Runs `work` as if the variable had the value `names` on this thread. For simulations, which use no other.
-#[doc(hidden)]
 #[cfg_attr(not(debug_assertions), allow(unused_variables, clippy::let_and_return))]
 pub fn with_lowered<T>(names: &str, work: impl FnOnce() -> T) -> T {
     #[cfg(debug_assertions)]

@@ -62,7 +62,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_clock::{Clock, ClockInterval, Entropy, Rng, Timestamp};
 use parking_lot::{Mutex, RwLock};
 use rand::Rng as _;
@@ -473,7 +473,7 @@ impl Peers {
                 let seen = peer.seen.lock();
                 seen.live && seen.heard.is_some_and(|heard| at.saturating_duration_since(heard) > self.config.suspect)
             };
-            if silent && (peer.stamp(now) == 0 || controls::off(Control::VotePromise)) {
+            if silent && (peer.stamp(now) == 0 || Control::VotePromise.is_off()) {
                 peer.seen.lock().live = false;
                 fallen.push(peer.node);
             }

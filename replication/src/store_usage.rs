@@ -40,7 +40,6 @@ pub(crate) struct IndexUsage {
 
 /// The contents and free space of one store.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct StoreUsage {
     /// The bytes of all replicas on the disk, approximately.
     pub bytes: u64,

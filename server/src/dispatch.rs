@@ -8,7 +8,8 @@ use anyhow::Result;
 use clap::{ArgMatches, CommandFactory, FromArgMatches};
 use futures::future::LocalBoxFuture;
 
-use crate::cli::commands::{CommandLine, InitOptions, Task};
+use crate::cli::{Command, CommandLine, InitOptions};
+use crate::serve::ServeOptions;
 
 /// How long `meridian init` waits for the node and its peers.
 const INIT_LIMIT: Duration = Duration::from_secs(30);
@@ -37,26 +38,26 @@ pub fn run(invocation: Invocation) -> LocalBoxFuture<'static, Result<bool>> {
 
 async fn run_command(invocation: Invocation) -> Result<bool> {
     let matches = &invocation.0;
-    let CommandLine { task } = CommandLine::from_arg_matches(matches).unwrap_or_else(|error| error.exit());
-    match task {
-        Task::StartSingleNode(node) => crate::serve::run_with(node, None).await.map(|()| true),
-        Task::Start { node, peers } => crate::serve::run_with(node, Some(peers)).await.map(|()| true),
-        Task::Init(options) => init(options).await.map(|()| true),
-        Task::Cluster(task) => task.run().await.map(|()| true),
-        Task::Sql(options) => crate::shell::run_with(&options, matches.subcommand_matches("sql").unwrap_or(matches)).await,
-        Task::Import(options) => crate::import::run(&options).await,
-        Task::Migrate(options) => crate::migrate::run(&options).await,
-        Task::Changes(options) => crate::changes::run(options).await.map(|()| true),
-        Task::Regions(command) => command.run().await.map(|()| true),
-        Task::Backup(command) => crate::backup::cli::backup(command).await.map(|()| true),
-        Task::Restore(options) => crate::backup::cli::restore(options).await.map(|()| true),
-        Task::Check(options) => crate::check::run(&options).await,
-        Task::Store(options) => options.run().await,
-        Task::Node(task) => task.run().await.map(|()| true),
-        Task::Upgrade(command) => crate::upgrade::run(command).await.map(|()| true),
-        Task::Cert(command) => crate::cert::run(command).map(|()| true),
-        Task::Workload(command) => meridian_workload::command::run(command).await,
-        Task::Reference(what) => crate::reference::run(&what, CommandLine::command()).map(|()| true),
+    let CommandLine { command } = CommandLine::from_arg_matches(matches).unwrap_or_else(|error| error.exit());
+    match command {
+        Command::StartSingleNode(node) => crate::serve::run(ServeOptions { node, member: None }).await.map(|()| true),
+        Command::Start { node, member } => crate::serve::run(ServeOptions { node, member: Some(member) }).await.map(|()| true),
+        Command::Init(options) => init(options).await.map(|()| true),
+        Command::Cluster(command) => crate::cluster::run(command).await.map(|()| true),
+        Command::Sql(options) => crate::shell::run(&options, matches.subcommand_matches("sql").unwrap_or(matches)).await,
+        Command::Import(options) => crate::import::run(&options).await,
+        Command::Migrate(options) => crate::migrate::run(&options).await,
+        Command::Changes(options) => crate::changes::run(options).await.map(|()| true),
+        Command::Regions(command) => command.run().await.map(|()| true),
+        Command::Backup(command) => crate::backup::cli::backup(command).await.map(|()| true),
+        Command::Restore(options) => crate::backup::cli::restore(options).await.map(|()| true),
+        Command::Check(options) => crate::check::run(&options).await,
+        Command::Store(options) => options.run().await,
+        Command::Node(command) => crate::node_command::run(command).await.map(|()| true),
+        Command::Upgrade(command) => crate::upgrade::run(command).await.map(|()| true),
+        Command::Cert(command) => crate::cert::run(command).map(|()| true),
+        Command::Workload(command) => meridian_workload::command::run(command).await,
+        Command::Reference(what) => crate::reference::run(&what, CommandLine::command()).map(|()| true),
     }
 }
 

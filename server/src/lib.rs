@@ -35,44 +35,42 @@
 //! ```
 
 pub mod advice;
-pub mod audit;
+mod audit;
 pub mod auth;
 mod backup;
-#[doc(hidden)]
 pub use backup::simulation as backup_simulation;
-pub mod cert;
+mod cert;
 mod changes;
-pub mod check;
-pub mod cli;
-pub mod cluster;
+mod check;
+mod cli;
+mod cluster;
 mod console;
 pub mod dispatch;
 mod encryption;
 #[cfg(debug_assertions)]
-pub mod faults;
-pub mod http;
+mod faults;
+mod http;
 mod http_client;
-pub mod import;
-pub mod init;
-pub mod limits;
+mod import;
+mod init;
+mod limits;
 pub mod logging;
 mod migrate;
 pub mod node;
-pub mod node_command;
-pub mod otlp;
+mod node_command;
+mod otlp;
 mod permissions;
-pub mod reference;
+mod reference;
 mod regions;
 pub mod serve;
-pub mod sessions;
-pub mod shell;
-pub mod store_command;
+mod sessions;
+mod shell;
+mod store_command;
 mod survival;
-#[doc(hidden)]
 pub mod thread_cache;
-pub mod tls;
-pub mod upgrade;
-pub mod url;
+mod tls;
+mod upgrade;
+mod url;
 pub mod wire;
 
 /// The version of this release. `scripts/package` sets it; other builds have the workspace's.
@@ -80,9 +78,3 @@ pub(crate) const VERSION: &str = match option_env!("MERIDIAN_VERSION") {
     Some(version) => version,
     None => env!("CARGO_PKG_VERSION"),
 };
-
-/// The former name of [`auth`].
-#[deprecated(note = "renamed to `auth`")]
-pub mod door {
-    pub use super::auth::*;
-}

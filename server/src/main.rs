@@ -1,4 +1,4 @@
-//! The `meridian` binary: has the commands of `meridian::cli` carried out.
+//! The `meridian` binary: sets up the process, and runs the command that the command line names.
 
 mod allocator;
 mod cpu_check;

@@ -17,8 +17,7 @@ use meridian_replication::transport::Transport;
 use meridian_sql::session::Database;
 use meridian_storage::engine::{Engine, StorageError};
 use meridian_storage::log_writer::{LogWriter, LogWriterMode};
-use meridian_txn::api::Kv;
-use meridian_txn::{Config as TxnConfig, Foundation as TxnFoundation, Leaseholders, Node as TxnNode, System};
+use meridian_txn::{Config as TxnConfig, Foundation as TxnFoundation, Kv, Leaseholders, Node as TxnNode, System};
 
 /// How often the first range's descriptor is offered to gossip.
 const FIRST_RANGE_INTERVAL: Duration = Duration::from_millis(200);
@@ -141,7 +140,7 @@ impl Node {
             },
             on.txn,
         );
-        let system = System::new(kv.clone() as Arc<dyn Kv>);
+        let system = System::new(kv.clone() as Arc<Kv>);
         on.tasks.spawn(offer_first_range(store.clone(), registry.clone()));
         store.set_system_kv(system.clone());
         registry.start(system, store.clone());

@@ -58,24 +58,8 @@ pub enum NodeCommand {
         #[arg(required = true)]
         nodes: Vec<u32>,
     },
-}
-
-/// All subcommands of `meridian node`. New ones go here: the released [`NodeCommand`] cannot grow.
-#[derive(clap::Subcommand, Debug)]
-pub(crate) enum NodeTask {
-    #[command(flatten)]
-    Released(NodeCommand),
     /// Shows which losses of nodes, zones and regions the cluster survives now, and names the weakest table.
     Survival(Asked),
-}
-
-impl NodeTask {
-    pub async fn run(self) -> Result<()> {
-        match self {
-            NodeTask::Released(command) => run(command).await,
-            NodeTask::Survival(asked) => crate::survival::print(&asked).await,
-        }
-    }
 }
 
 /// Carries out a command.
@@ -87,6 +71,7 @@ pub async fn run(command: NodeCommand) -> Result<()> {
             print!("{}", list(members.iter().filter(|member| all || !member.removed)));
             return Ok(());
         }
+        NodeCommand::Survival(asked) => return crate::survival::print(&asked).await,
         NodeCommand::Drain { asked, node } => (asked, Order::Drain, ids(vec![node])),
         NodeCommand::Decommission { asked, nodes } => (asked, Order::Leave, ids(nodes)),
         NodeCommand::Recommission { asked, nodes } => (asked, Order::Stay, ids(nodes)),

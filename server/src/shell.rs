@@ -15,7 +15,7 @@ use tokio_postgres::{Client, SimpleQueryMessage};
 use crate::advice::unreached;
 
 /// The flags of `meridian sql`.
-#[derive(Debug, Default, Args)]
+#[derive(Debug, Args)]
 pub(crate) struct SqlOptions {
     /// Connection URL in libpq's format, including its TLS options:
     /// postgresql://root@HOST:26257/defaultdb?sslmode=verify-full&sslrootcert=certs/ca.crt. The default comes from libpq's environment
@@ -39,25 +39,14 @@ pub(crate) struct SqlOptions {
     tuples_only: bool,
 }
 
-impl SqlOptions {
-    pub fn new(url: Option<String>, execute: Vec<String>) -> Self {
-        SqlOptions { url, execute, ..SqlOptions::default() }
-    }
-}
-
 /// Where statements come from.
 enum Input {
     Text(String),
     File(PathBuf),
 }
 
-/// Runs statements from `execute`, or from standard input, one result after the other. Answers whether all succeeded. Without a `url` the server is where libpq's variables say.
-pub async fn run(url: Option<&str>, execute: &[String]) -> Result<bool> {
-    run_inputs(url, execute.iter().cloned().map(Input::Text).collect(), &SqlOptions::default()).await
-}
-
-/// [`run`] with all flags. Statements and files run in the order of the command line, which `matches` has.
-pub(crate) async fn run_with(flags: &SqlOptions, matches: &ArgMatches) -> Result<bool> {
+/// Runs statements and files in the order of the command line, which `matches` has, or else standard input. Returns whether all succeeded.
+pub(crate) async fn run(flags: &SqlOptions, matches: &ArgMatches) -> Result<bool> {
     let places = |flag: &str| matches.indices_of(flag).into_iter().flatten();
     let texts = places("execute").zip(flags.execute.clone()).chain(places("command").zip(flags.command.clone()));
     let files = places("file").zip(flags.file.iter().cloned().map(Input::File));

@@ -18,34 +18,11 @@ use crate::encryption::{self, EncryptionFlags};
 
 /// What can be done with a store.
 #[derive(clap::Subcommand, Debug)]
-pub enum StoreCommand {
+enum StoreCommand {
     /// Reads the whole store, and lists damaged files and the data lost with them. Changes nothing. Fails if it finds damage.
     Check(StoreDir),
     /// Rebuilds the store from its readable data, after listing what is lost. Acknowledged commits may be lost permanently.
     AcceptLoss(StoreDir),
-}
-
-/// Where a node keeps its data.
-#[derive(clap::Args, Clone, Debug)]
-pub struct StoreDir {
-    /// Data directory of the node, which must be stopped.
-    #[arg(long)]
-    pub data_dir: PathBuf,
-}
-
-/// All subcommands and flags of `meridian store`. New ones go here: the released [`StoreCommand`] cannot grow.
-#[derive(Debug, clap::Args)]
-pub(crate) struct StoreOptions {
-    #[command(subcommand)]
-    task: StoreTask,
-    #[command(flatten)]
-    encryption: EncryptionFlags,
-}
-
-#[derive(Debug, clap::Subcommand)]
-enum StoreTask {
-    #[command(flatten)]
-    Released(StoreCommand),
     /// Recovers from the permanent loss of a majority of nodes: reports what the survivors hold, and writes it as a backup for a new
     /// cluster.
     Recover(Box<RecoverOptions>),
@@ -57,10 +34,21 @@ enum StoreTask {
     },
 }
 
-impl From<StoreCommand> for StoreOptions {
-    fn from(command: StoreCommand) -> Self {
-        StoreOptions { task: StoreTask::Released(command), encryption: EncryptionFlags::default() }
-    }
+/// Where a node keeps its data.
+#[derive(clap::Args, Clone, Debug)]
+struct StoreDir {
+    /// Data directory of the node, which must be stopped.
+    #[arg(long)]
+    pub data_dir: PathBuf,
+}
+
+/// The subcommand and the flags of `meridian store`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct StoreOptions {
+    #[command(subcommand)]
+    command: StoreCommand,
+    #[command(flatten)]
+    encryption: EncryptionFlags,
 }
 
 impl StoreOptions {
@@ -68,37 +56,27 @@ impl StoreOptions {
     pub async fn run(self) -> Result<bool> {
         crate::permissions::create_files_for_owner_only();
         let keys = self.encryption.load().await?;
-        match self.task {
-            StoreTask::Released(command) => run_with(&command, &keys),
-            StoreTask::Recover(options) => recover::run(*options, &keys).await.map(|()| true),
-            StoreTask::Encryption { data_dir } => encryption::print_status(&data_dir).map(|()| true),
+        match self.command {
+            StoreCommand::Check(StoreDir { data_dir }) => check(&data_dir, &keys),
+            StoreCommand::AcceptLoss(StoreDir { data_dir }) => accept_loss(&data_dir, &keys).map(|()| true),
+            StoreCommand::Recover(options) => recover::run(*options, &keys).await.map(|()| true),
+            StoreCommand::Encryption { data_dir } => encryption::print_status(&data_dir).map(|()| true),
         }
     }
 }
 
-/// Carries out a command. `false`: the store is damaged.
-pub fn run(command: &StoreCommand) -> Result<bool> {
-    run_with(command, &Keyring::default())
-}
-
-fn run_with(command: &StoreCommand, keys: &Keyring) -> Result<bool> {
-    crate::permissions::create_files_for_owner_only();
-    match command {
-        StoreCommand::Check(StoreDir { data_dir }) => {
-            let aside = rocks::aside(data_dir)?.filter(|aside| is_unused(data_dir, keys).is_ok_and(|unused| unused) && aside.exists());
-            if let Some(aside) = &aside {
-                println!("The store of this node was damaged and put aside. This is {}:", aside.display());
-            }
-            let found = look(aside.as_deref().unwrap_or(data_dir), keys)?;
-            if found.is_whole() {
-                // What a process noted may have been a fault of its memory: everything has been read now.
-                rocks::forget_damage(aside.as_deref().unwrap_or(data_dir))?;
-                println!("Everything that was synced is there and legible.");
-            }
-            Ok(found.is_whole() && aside.is_none())
-        }
-        StoreCommand::AcceptLoss(StoreDir { data_dir }) => accept_loss(data_dir, keys).map(|()| true),
+fn check(data_dir: &Path, keys: &Keyring) -> Result<bool> {
+    let aside = rocks::aside(data_dir)?.filter(|aside| is_unused(data_dir, keys).is_ok_and(|unused| unused) && aside.exists());
+    if let Some(aside) = &aside {
+        println!("The store of this node was damaged and put aside. This is {}:", aside.display());
     }
+    let found = look(aside.as_deref().unwrap_or(data_dir), keys)?;
+    if found.is_whole() {
+        // What a process noted may have been a fault of its memory: everything has been read now.
+        rocks::forget_damage(aside.as_deref().unwrap_or(data_dir))?;
+        println!("Everything that was synced is there and legible.");
+    }
+    Ok(found.is_whole() && aside.is_none())
 }
 
 fn accept_loss(dir: &Path, keys: &Keyring) -> Result<()> {

@@ -120,7 +120,6 @@ fn register() {
 
 /// mimalloc behind the cache.
 #[derive(Debug, Default)]
-#[non_exhaustive]
 pub struct ThreadCached;
 
 /// The allocator.

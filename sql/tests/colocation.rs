@@ -6,7 +6,7 @@ use meridian_sql::catalog::colocation;
 use meridian_storage::Span;
 use meridian_storage::key::BUCKET_PREFIX;
 use meridian_storage::mvcc::Direction;
-use meridian_txn::api::{Columns, Kv as _, Scan, TxnOptions};
+use meridian_txn::api::{Columns, Scan, TxnOptions};
 
 use crate::client::{Client, Gateways, Rows, simulated};
 

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use meridian_sql::catalog::keys::{index_prefix, table_prefix};
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
-use meridian_txn::api::{Columns, Expect, Kv as _, Scan, TxnOptions};
+use meridian_txn::api::{Columns, Expect, Scan, TxnOptions};
 
 /// The id of a new table's first secondary index.
 const FIRST_INDEX: u32 = 2;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use meridian_clock::controls::Mechanism;
-use meridian_txn::api::Kv;
+use meridian_clock::controls::Control;
+use meridian_txn::Kv;
 use meridian_txn::solo::NetworkFaults;
 use tokio::time::sleep;
 
@@ -37,7 +37,7 @@ async fn errors_of_a_lone_session() -> Vec<String> {
 fn a_session_does_not_deadlock_with_its_previous_transaction() {
     simulated(async {
         assert_eq!(errors_of_a_lone_session().await, Vec::<String>::new());
-        switch_off_for_this_run(Mechanism::DecidedAttempts);
+        switch_off_for_this_run(Control::DecidedAttempts);
         assert!(errors_of_a_lone_session().await.contains(&"40P01".to_owned()));
     });
 }
@@ -77,7 +77,7 @@ async fn deadlocks_beside_an_index_build() -> usize {
 fn an_online_index_build_makes_no_writer_a_deadlock_victim() {
     simulated(async {
         assert_eq!(deadlocks_beside_an_index_build().await, 0);
-        switch_off_for_this_run(Mechanism::IndexBuildYields);
+        switch_off_for_this_run(Control::IndexBuildYields);
         assert_ne!(deadlocks_beside_an_index_build().await, 0);
     });
 }

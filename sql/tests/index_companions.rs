@@ -1,6 +1,6 @@
 //! An index entry is removed by the key under which it was written, although the user's routine gives another value by now.
 
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 
 use crate::race_script::{needs, passes};
 
@@ -57,7 +57,7 @@ fn every_writer_removes_the_stored_entry() {
             passes(&script(table, INDEXES[0], change));
         }
     }
-    needs(Mechanism::IndexCompanions, &script(TABLES[0], INDEXES[0], CHANGES[0]));
+    needs(Control::IndexCompanions, &script(TABLES[0], INDEXES[0], CHANGES[0]));
 }
 
 #[test]

@@ -8,7 +8,7 @@ use meridian_sql::catalog::keys::index_prefix;
 use meridian_sql::catalog::large_values;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
-use meridian_txn::api::{Columns, Expect, Kv as _, Scan, TxnOptions};
+use meridian_txn::api::{Columns, Expect, Scan, TxnOptions};
 
 use crate::client::{Client, Gateways, simulated};
 

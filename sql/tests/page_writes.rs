@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use meridian_clock::controls::{Mechanism, switch_off_mechanisms};
+use meridian_clock::controls::{Control, switch_off};
 
 use crate::client::{Client, Gateways, simulated_with_low};
 use crate::race_script::passes_with_low;
@@ -49,7 +49,7 @@ fn a_page_with_a_newer_row_is_locked_row_by_row() {
         simulated_with_low(LOW, async move {
             assert_eq!(sum_after_race(statement).await, ROWS + 100);
             // This also shows that the statement writes pages. The switch ends with the thread.
-            std::mem::forget(switch_off_mechanisms(&[Mechanism::PageUnchanged]));
+            std::mem::forget(switch_off(&[Control::PageUnchanged]));
             assert_eq!(sum_after_race(statement).await, ROWS);
         });
     }

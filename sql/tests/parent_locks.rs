@@ -1,6 +1,6 @@
 //! A child's writer locks its parent's row, whichever unique key the foreign key refers to.
 
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 
 use crate::race_script::{needs, passes};
 
@@ -35,7 +35,7 @@ fn for_update_keeps_new_children_out() {
             S: select count(*) from c => 0",
             family(parent)
         );
-        needs(Mechanism::ParentRowLock, &script);
+        needs(Control::ParentRowLock, &script);
     }
 }
 
@@ -70,7 +70,7 @@ fn a_new_child_holds_its_parent_against_for_update_but_not_against_updates() {
         B: commit",
         family(PARENTS[0])
     );
-    needs(Mechanism::ParentRowLock, &script);
+    needs(Control::ParentRowLock, &script);
 }
 
 #[test]

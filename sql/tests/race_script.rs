@@ -18,8 +18,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::client::{Client, Gateways, simulated, simulated_with_low};
-use meridian_clock::controls::{Mechanism, switch_off_mechanisms};
-use meridian_txn::api::Kv as _;
+use meridian_clock::controls::{Control, switch_off};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
@@ -115,13 +114,12 @@ pub fn passes_with_low(thresholds: &'static str, script: &str) {
 }
 
 /// Each simulated run has a thread of its own, and the switch ends with that thread.
-pub fn switch_off_for_this_run(control: impl Into<Mechanism>) {
-    std::mem::forget(switch_off_mechanisms(&[control.into()]));
+pub fn switch_off_for_this_run(control: Control) {
+    std::mem::forget(switch_off(&[control]));
 }
 
 /// The script passes, and does not without `control`.
-pub fn needs(control: impl Into<Mechanism>, script: &str) {
-    let control = control.into();
+pub fn needs(control: Control, script: &str) {
     passes(script);
     let script = script.to_owned();
     simulated(async move {

@@ -12,7 +12,7 @@ use meridian_sql::catalog::{keys, large_values};
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
 use meridian_txn::api::span_config::{SpanConfig, span_config_key, span_config_rows};
-use meridian_txn::api::{Columns, Kv as _, Scan, TxnOptions};
+use meridian_txn::api::{Columns, Scan, TxnOptions};
 use meridian_txn::solo::REGIONS;
 
 /// How often a statement runs whose trips are counted: the last time counts.
@@ -459,10 +459,10 @@ fn a_key_stays_unique_when_the_locks_of_its_check_are_lost() {
 #[cfg(debug_assertions)]
 #[test]
 fn lost_locks_allow_a_duplicate_without_validation() {
-    use meridian_clock::controls::{Mechanism, switch_off_mechanisms};
+    use meridian_clock::controls::{Control, switch_off};
     simulated(async {
         // The switch ends with the thread of this test.
-        std::mem::forget(switch_off_mechanisms(&[Mechanism::AbsentKeyValidation]));
+        std::mem::forget(switch_off(&[Control::AbsentKeyValidation]));
         assert!(winners_after_lost_locks().await.contains(&2));
     });
 }

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use meridian_clock::controls::Control;
-use meridian_txn::api::Kv as _;
 use tokio::time::Instant;
 
 use crate::allocations::allocated_bytes;

@@ -7,7 +7,6 @@ use meridian_sql::catalog::descriptor::IndexDescriptor;
 use meridian_sql::catalog::keys::index_prefix;
 use meridian_sql::catalog::sharding::{PARAMETER, Shards};
 use meridian_txn::Config;
-use meridian_txn::api::Kv as _;
 
 use crate::client::{Client, Gateways, simulated};
 use crate::colocation::answers_as_ordinary_tables;

@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use crate::client::{Client, Gateways, simulated};
-use meridian_txn::api::Kv as _;
 
 /// The rows of one range fill several pages.
 const TABLE: &str = "create table t (g int, id int, v int, pad text, primary key (g, id)); create index on t (v); \

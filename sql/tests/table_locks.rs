@@ -6,7 +6,6 @@ use std::time::Duration;
 use crate::client::{Client, Gateways, Rows, simulated};
 use meridian_clock::controls::{Control, switch_off};
 use meridian_sql::error::Result;
-use meridian_txn::api::Kv as _;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 

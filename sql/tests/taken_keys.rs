@@ -1,6 +1,6 @@
 //! An insert waits for the transaction that deletes or updates the row with its unique key, as in PostgreSQL.
 
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 
 use crate::race_script::{needs, passes};
 
@@ -55,7 +55,7 @@ fn a_task_that_is_queued_again_is_not_lost() {
         with_row(TABLES[1]),
         INSERTS[0]
     );
-    needs(Mechanism::KeyWriters, &script);
+    needs(Control::KeyWriters, &script);
 }
 
 #[test]

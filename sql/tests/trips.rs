@@ -10,7 +10,6 @@ use std::time::Duration;
 use crate::client::{Client, Gateways, simulated};
 use meridian_sql::catalog::keys;
 use meridian_storage::Span;
-use meridian_txn::api::Kv as _;
 use meridian_txn::solo::NetworkFaults;
 use tokio::time::Instant;
 

@@ -32,7 +32,6 @@ thread_local! {
 
 /// How long an engine's recent cache misses took.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum ReadSpeed {
     /// Less than a change of threads costs.
     Fast,
@@ -92,7 +91,6 @@ pub(crate) fn record(bytes: u64, time: Duration) {
 
 /// A sum of reads of data files.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct DiskReads {
     /// Their number.
     pub count: u64,

@@ -186,7 +186,6 @@ pub trait Cursor {
 
 /// The free space of a store's disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct DiskSpace {
     /// Bytes that can be written before the store refuses proposals.
     pub available: u64,
@@ -250,6 +249,6 @@ pub trait Engine: Reader + std::fmt::Debug + 'static {
     fn tend(&self, _since_last: Duration) {}
     /// Approximate bytes that `[start, end)` of `space` takes.
     fn approximate_size(&self, space: Space, start: &[u8], end: &[u8]) -> Result<u64>;
-    /// Figures for metrics, by name: `syncs`, `bytes_appended`, `bytes_applied`, `free_bytes`, and what else the engine counts.
+    /// Figures for metrics, by name: `syncs_total`, `appended_bytes_total`, `applied_bytes_total`, `free_bytes`, and what else the engine counts.
     fn counters(&self) -> Vec<(&'static str, u64)>;
 }

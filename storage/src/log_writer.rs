@@ -25,7 +25,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use meridian_clock::TaskGroup;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use parking_lot::{Condvar, Mutex};
 use tokio::sync::Notify;
 
@@ -400,7 +400,7 @@ impl Shared {
     fn sync(&self, group: &mut Vec<Completion>) -> After {
         self.latency.lock().begin();
         let begun = Instant::now();
-        let outcome = if controls::off(Control::LogSync) { Ok(()) } else { self.engine.sync() };
+        let outcome = if Control::LogSync.is_off() { Ok(()) } else { self.engine.sync() };
         let (took, average) = (begun.elapsed().as_micros() as u64, self.sync_micros.load(Ordering::Relaxed));
         self.sync_micros.store((7 * average + took) / 8, Ordering::Relaxed);
         self.latency.lock().end();

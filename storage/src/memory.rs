@@ -378,12 +378,12 @@ impl Engine for MemoryEngine {
         let state = self.state.read();
         let c = state.counters;
         vec![
-            ("syncs", c.syncs),
-            ("flushes", c.flushes),
-            ("bytes_appended", c.bytes_appended),
-            ("bytes_applied", c.bytes_applied),
+            ("syncs_total", c.syncs),
+            ("flushes_total", c.flushes),
+            ("appended_bytes_total", c.bytes_appended),
+            ("applied_bytes_total", c.bytes_applied),
             ("ingested_bytes_total", c.ingested_bytes),
-            ("writes_refused", c.writes_refused),
+            ("writes_refused_total", c.writes_refused),
             ("used_bytes", state.used),
             ("free_bytes", state.capacity.map_or(u64::MAX, |c| c.saturating_sub(state.used))),
         ]

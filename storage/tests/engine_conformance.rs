@@ -387,7 +387,7 @@ fn sizes_and_counters_move(disk: &mut impl Disk) {
     assert!(all > 150_000 && half > all / 4 && half < all * 3 / 4, "{half} of {all}");
     assert_eq!(engine.approximate_size(Space::Data, &key(9), &key(3)).unwrap(), 0);
     let counters: BTreeMap<_, _> = engine.counters().into_iter().collect();
-    assert!(counters["bytes_applied"] >= 200_000 && counters["flushes"] == 1 && counters["free_bytes"] > 0);
+    assert!(counters["applied_bytes_total"] >= 200_000 && counters["flushes_total"] == 1 && counters["free_bytes"] > 0);
 }
 
 proptest! {
@@ -425,7 +425,7 @@ fn point_reads_skip_files_without_the_key() {
         rocks.engine.apply(&batch).unwrap();
         rocks.engine.flush().unwrap();
     }
-    let skips = || rocks.engine.counters().into_iter().find(|(name, _)| *name == "filter_skips").unwrap().1;
+    let skips = || rocks.engine.counters().into_iter().find(|(name, _)| *name == "filter_skips_total").unwrap().1;
     let before = skips();
     for n in 0..50u32 {
         let absent = format!("{n:04}-absent");

@@ -32,7 +32,7 @@ fn version(engine: &RocksEngine, row: u32) -> Option<u8> {
 
 /// The bytes that have gone to files and to the memtable.
 fn written(engine: &RocksEngine) -> [u64; 2] {
-    ["ingested_bytes_total", "bytes_applied"].map(|name| engine.counters().into_iter().find(|(other, _)| *other == name).unwrap().1)
+    ["ingested_bytes_total", "applied_bytes_total"].map(|name| engine.counters().into_iter().find(|(other, _)| *other == name).unwrap().1)
 }
 
 #[test]
@@ -117,5 +117,5 @@ fn files_that_wait_for_compaction_do_not_slow_the_log() {
     record.put(meridian_storage::Space::Log, "entry", vec![0; 1 << 20]);
     (0..3).for_each(|_| engine.append(&record).unwrap());
     rocksdb::Env::new().unwrap().set_low_priority_background_threads(1);
-    assert!(engine.counters().contains(&("write_stall_micros", 0)));
+    assert!(engine.counters().contains(&("write_stall_micros_total", 0)));
 }

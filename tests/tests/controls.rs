@@ -281,7 +281,7 @@ fn is_noticed(case: &Case, seeds: u64) -> bool {
 fn search_for_seeds() {
     watch_panics();
     let names = std::env::var("MERIDIAN_CONTROL").ok().filter(|names| names != "all");
-    let named = |name: &str| Control::named(name).unwrap_or_else(|| panic!("there is no control {name}"));
+    let named = |name: &str| name.parse::<Control>().unwrap_or_else(|_| panic!("there is no control {name}"));
     let wanted: Vec<Control> = names.map_or(Control::ALL.to_vec(), |names| names.split(',').map(named).collect());
     let seeds = std::env::var("MERIDIAN_SEEDS").map_or(SEEDS_MAX, |n| n.parse().expect("MERIDIAN_SEEDS is a number"));
     // The slowest cases stand last.

@@ -145,7 +145,7 @@ fn requests_survive_their_cache_misses() {
 
 /// The seed passes, and fails without the mechanism with a message that contains `words`.
 #[cfg(debug_assertions)]
-fn assert_needs(mechanism: meridian_clock::controls::Mechanism, seed: u64, overrides: Overrides, words: &str) {
+fn assert_needs(mechanism: meridian_clock::controls::Control, seed: u64, overrides: Overrides, words: &str) {
     all_right(vec![Plan::with(seed, overrides.clone())]);
     let report = run(Plan::with(seed, Overrides { controls: vec![mechanism], ..overrides }), false);
     assert!(report.wrong.iter().any(|what| what.contains(words)), "{report}\n  replay: {}", report.plan.replay());
@@ -153,14 +153,14 @@ fn assert_needs(mechanism: meridian_clock::controls::Mechanism, seed: u64, overr
 
 #[cfg(debug_assertions)]
 mod controls_of_large_clusters {
-    use meridian_clock::controls::Mechanism;
+    use meridian_clock::controls::Control;
     use meridian_tests::sim::Outage;
 
     use super::*;
 
     #[test]
     fn fast_path_locks() {
-        assert_needs(Mechanism::FastPathLocks, 1, Overrides { sql: true, ..Overrides::default() }, "index_builds");
+        assert_needs(Control::FastPathLocks, 1, Overrides { sql: true, ..Overrides::default() }, "index_builds");
     }
 
     #[test]
@@ -180,14 +180,14 @@ mod controls_of_large_clusters {
     #[cfg(feature = "sql")]
     #[test]
     fn relays_the_overlay_and_copysets_lower_the_traffic() {
-        let measure = |controls: Vec<Mechanism>| {
+        let measure = |controls: Vec<Control>| {
             let (scenarios, nodes) = (Some(vec!["scale".into()]), Some(12));
             let report =
                 run(Plan::with(1, Overrides { sql: true, large_cluster: true, scenarios, nodes, controls, ..Overrides::default() }), false);
             assert!(report.wrong.is_empty(), "{report}\n  replay: {}", report.plan.replay());
             report.costs.unwrap()
         };
-        let (with, without) = (measure(Vec::new()), measure(vec![Mechanism::LeaseRelays, Mechanism::StatusOverlay, Mechanism::Copysets]));
+        let (with, without) = (measure(Vec::new()), measure(vec![Control::LeaseRelays, Control::StatusOverlay, Control::Copysets]));
         assert!(with.peers < without.peers, "{with:?}\n{without:?}");
         assert!(4 * with.status_messages <= 3 * without.status_messages, "{with:?}\n{without:?}");
         assert!(4 * with.lease_messages <= 3 * without.lease_messages, "{with:?}\n{without:?}");
@@ -199,33 +199,33 @@ mod controls_of_large_clusters {
 
     #[test]
     fn system_replication() {
-        assert_needs(Mechanism::SystemReplication, 1, outage(5, Outage::Nodes, 3), "[availability]");
+        assert_needs(Control::SystemReplication, 1, outage(5, Outage::Nodes, 3), "[availability]");
     }
 
     #[test]
     fn relays() {
-        assert_needs(Mechanism::Relays, 2, outage(9, Outage::Link, 3), "[availability]");
+        assert_needs(Control::Relays, 2, outage(9, Outage::Link, 3), "[availability]");
     }
 
     #[test]
     fn election_pacing() {
-        assert_needs(Mechanism::ElectionPacing, 1, outage(3, Outage::Nodes, 300), "[availability]");
+        assert_needs(Control::ElectionPacing, 1, outage(3, Outage::Nodes, 300), "[availability]");
     }
 
     #[test]
     fn missed_reads() {
-        assert_needs(Mechanism::MissedReads, 1, Overrides { cold: true, faults: Some(Vec::new()), ..Overrides::default() }, "");
+        assert_needs(Control::MissedReads, 1, Overrides { cold: true, faults: Some(Vec::new()), ..Overrides::default() }, "");
     }
 
     #[test]
     fn evicted_reads() {
-        assert_needs(Mechanism::EvictedReads, 2, Overrides { evict: true, faults: Some(Vec::new()), ..Overrides::default() }, "");
+        assert_needs(Control::EvictedReads, 2, Overrides { evict: true, faults: Some(Vec::new()), ..Overrides::default() }, "");
     }
 }
 
 #[cfg(all(debug_assertions, feature = "sql"))]
 mod controls_of_fragments {
-    use meridian_clock::controls::Mechanism;
+    use meridian_clock::controls::Control;
     use meridian_tests::sim::{Fault, Level};
 
     use super::*;
@@ -237,28 +237,28 @@ mod controls_of_fragments {
 
     #[test]
     fn leaf_snapshot() {
-        assert_needs(Mechanism::LeafSnapshot, 1, fragments(Vec::new()), "");
+        assert_needs(Control::LeafSnapshot, 1, fragments(Vec::new()), "");
     }
 
     #[test]
     fn leaf_reads() {
-        assert_needs(Mechanism::LeafReads, 1, fragments(Vec::new()), "audit of reservations");
+        assert_needs(Control::LeafReads, 1, fragments(Vec::new()), "audit of reservations");
     }
 
     #[test]
     fn leaf_own_writes() {
-        assert_needs(Mechanism::LeafOwnWrites, 1, fragments(Vec::new()), "transfer");
+        assert_needs(Control::LeafOwnWrites, 1, fragments(Vec::new()), "transfer");
     }
 
     #[test]
     fn fragment_retry() {
-        assert_needs(Mechanism::FragmentRetry, 2, fragments(vec![Fault::Crash]), "transfer");
+        assert_needs(Control::FragmentRetry, 2, fragments(vec![Fault::Crash]), "transfer");
     }
 }
 
 #[cfg(all(debug_assertions, feature = "sql"))]
 mod controls_of_large_work {
-    use meridian_clock::controls::Mechanism;
+    use meridian_clock::controls::Control;
     use meridian_tests::sim::{Fault, Level};
 
     use super::*;
@@ -270,33 +270,33 @@ mod controls_of_large_work {
 
     #[test]
     fn page_unchanged() {
-        assert_needs(Mechanism::PageUnchanged, 1, scenario("bulk_writes", Vec::new()), "in bulk_writes");
+        assert_needs(Control::PageUnchanged, 1, scenario("bulk_writes", Vec::new()), "in bulk_writes");
     }
 
     #[test]
     fn page_fence() {
-        assert_needs(Mechanism::PageFence, 26, scenario("bulk_writes", vec![Fault::Loss, Fault::Replay]), "in bulk_writes");
+        assert_needs(Control::PageFence, 26, scenario("bulk_writes", vec![Fault::Loss, Fault::Replay]), "in bulk_writes");
     }
 
     #[test]
     fn ingested_reads() {
         let overrides = Overrides { level: Some(Level::RepeatableRead), ..scenario("bulk_writes", Vec::new()) };
-        assert_needs(Mechanism::IngestedReads, 1, overrides, "load and read");
+        assert_needs(Control::IngestedReads, 1, overrides, "load and read");
     }
 
     #[test]
     fn ingested_duplicates() {
-        assert_needs(Mechanism::IngestedDuplicates, 2, scenario("bulk_writes", Vec::new()), "load a duplicate");
+        assert_needs(Control::IngestedDuplicates, 2, scenario("bulk_writes", Vec::new()), "load a duplicate");
     }
 
     #[test]
     fn ingest_timestamp() {
-        assert_needs(Mechanism::IngestTimestamp, 3, scenario("backups_of_loads", Vec::new()), "differs from defaultdb");
+        assert_needs(Control::IngestTimestamp, 3, scenario("backups_of_loads", Vec::new()), "differs from defaultdb");
     }
 
     #[test]
     fn exchange_end() {
-        assert_needs(Mechanism::ExchangeEnd, 11, scenario("exchanges", vec![Fault::Crash, Fault::Loss]), "in exchanges");
+        assert_needs(Control::ExchangeEnd, 11, scenario("exchanges", vec![Fault::Crash, Fault::Loss]), "in exchanges");
     }
 
     #[test]
@@ -315,7 +315,7 @@ mod controls_of_large_work {
 
 #[cfg(all(debug_assertions, feature = "sql"))]
 mod controls_of_regions {
-    use meridian_clock::controls::Mechanism;
+    use meridian_clock::controls::Control;
     use meridian_tests::sim::{Fault, Level};
 
     use super::*;
@@ -326,27 +326,27 @@ mod controls_of_regions {
 
     #[test]
     fn rows_follow_parent() {
-        assert_needs(Mechanism::RowsFollowParent, 3, scenario("regional_tenants", Level::ReadCommitted), "audit for orphans");
+        assert_needs(Control::RowsFollowParent, 3, scenario("regional_tenants", Level::ReadCommitted), "audit for orphans");
     }
 
     #[test]
     fn global_parent_locks() {
-        assert_needs(Mechanism::GlobalParentLocks, 15, scenario("regional_tenants", Level::ReadCommitted), "audit for orphans");
+        assert_needs(Control::GlobalParentLocks, 15, scenario("regional_tenants", Level::ReadCommitted), "audit for orphans");
     }
 
     #[test]
     fn key_claims() {
-        assert_needs(Mechanism::KeyClaims, 1, scenario("regional_keys", Level::ReadCommitted), "audit of a constraint");
+        assert_needs(Control::KeyClaims, 1, scenario("regional_keys", Level::ReadCommitted), "audit of a constraint");
     }
 
     #[test]
     fn row_handover() {
-        assert_needs(Mechanism::RowHandover, 1, scenario("regional_payments", Level::ReadCommitted), "audit of");
+        assert_needs(Control::RowHandover, 1, scenario("regional_payments", Level::ReadCommitted), "audit of");
     }
 
     #[test]
     fn delegated_validation() {
-        assert_needs(Mechanism::DelegatedValidation, 1, scenario("regional_payments", Level::Serializable), "audit of the slots");
+        assert_needs(Control::DelegatedValidation, 1, scenario("regional_payments", Level::Serializable), "audit of the slots");
     }
 
     #[test]
@@ -361,14 +361,14 @@ mod controls_of_regions {
 #[test]
 fn jobs_outlive_their_owners_and_need_their_fence() {
     let overrides = Overrides { sql: true, scenarios: Some(vec!["jobs".into()]), ..Overrides::default() };
-    assert_needs(meridian_clock::controls::Mechanism::JobFence, 11, overrides, "runs of a scheduled command do not overlap");
+    assert_needs(meridian_clock::controls::Control::JobFence, 11, overrides, "runs of a scheduled command do not overlap");
 }
 
 #[cfg(debug_assertions)]
 #[test]
 fn restores_equal_their_source_and_need_the_spans_of_each_layer() {
     let overrides = Overrides { sql: true, scenarios: Some(vec!["backups".into()]), ..Overrides::default() };
-    assert_needs(meridian_clock::controls::Mechanism::LayerCoverage, 1, overrides, "one of its ranges was away");
+    assert_needs(meridian_clock::controls::Control::LayerCoverage, 1, overrides, "one of its ranges was away");
 }
 
 /// In this seed the archive is stopped while it has a hole before its newest full backup.

@@ -1,7 +1,7 @@
 //! SQL sessions in the simulator: the slice that runs in CI. Longer campaigns: `scripts/verify simulate-sql`.
 #![cfg(feature = "sql")]
 
-use meridian_clock::controls::{Control, Mechanism};
+use meridian_clock::controls::Control;
 use meridian_tests::sim::{Damage, Fault, Level, Overrides, Plan, Report, run, watch_panics};
 
 /// Seeds of the slice, unless `MERIDIAN_SIM_SEEDS` says otherwise: two for each scenario.
@@ -129,7 +129,7 @@ fn a_subscription_gets_every_change_once_and_in_order() {
         assert!(report.wrong.is_empty(), "{report}\n  replay: {}", report.plan.replay());
     }
     // Without the rule, the log passes a transaction that commits later. Release builds have no switches.
-    let without = Overrides { controls: vec![Mechanism::UndecidedEntries], slow: Some(0.3), faults: Some(Vec::new()), ..overrides };
+    let without = Overrides { controls: vec![Control::UndecidedEntries], slow: Some(0.3), faults: Some(Vec::new()), ..overrides };
     let is_noticed = |seed| run(Plan::with(seed, without.clone()), false).kinds().iter().any(|kind| kind.contains("change_streams"));
     assert!(!cfg!(debug_assertions) || (1..=6).any(is_noticed), "no seed notices that `UndecidedEntries` is off");
 }

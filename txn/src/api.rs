@@ -9,38 +9,32 @@ mod lock_mode;
 mod notifications;
 mod object_locks;
 mod snapshot_hold;
-mod transaction;
 mod transaction_ids;
 
 use std::any::Any;
 use std::fmt;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use meridian_clock::Timestamp;
-use meridian_clock::memory::Budget;
 pub use meridian_replication::api::HotRange;
 use meridian_replication::api::RangeDescriptor;
 pub use meridian_replication::api::{NodeId, NodeInfo};
-pub use meridian_replication::load_pattern::{LoadPattern, LoadPattern as Shape};
+pub use meridian_replication::load_pattern::LoadPattern;
 pub use meridian_replication::span_config;
-use meridian_storage::mvcc::{AttemptId, Direction, Export, ExportPage};
-use meridian_storage::{ActiveVersion, Key, Span, Version};
+use meridian_storage::mvcc::{AttemptId, Direction};
+use meridian_storage::{Key, Span, Version};
 pub use meridian_txn_error::{KvError, ProgramError, RetryCause};
 use serde::{Deserialize, Serialize};
-use tokio::sync::watch;
 
 pub use self::calls::{CallFailure, CallHandler, FORWARDED_CALLS};
 pub use self::change_log::{ChangeChunk, ChangeStore, PolledCommits, RecordReader, RecordedCommit};
 pub use self::lock_mode::{LockMode, ObjectLock};
 pub(crate) use self::notifications::{Delivery, QueueShare};
-pub use self::notifications::{Inbox, Listener, Notification, NotificationLoss, NotificationQueue, Publication};
-pub(crate) use self::object_locks::ObjectLockHolder;
-pub use self::object_locks::{LockCover, ObjectLockInfo, ObjectLocks, Queueing};
+pub use self::notifications::{Inbox, Notification, NotificationLoss, NotificationQueue};
+pub use self::object_locks::{LockCover, ObjectLockInfo, Queueing};
 pub use self::snapshot_hold::SnapshotHold;
-pub use self::transaction::{KvTxn, StatementState};
 pub use self::transaction_ids::{OPEN_IDS, OpenIds};
 pub use crate::counter::{CountRule, CountState, Numbers};
 pub use crate::digest::Columns;
@@ -113,7 +107,7 @@ pub struct Locking {
     pub wait: LockWait,
 }
 
-/// Which committed changes [`KvTxn::changing_rows`] reports beside the open ones.
+/// Which committed changes [`Txn::changing_rows`] reports beside the open ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ChangedSince {
     /// Those that the snapshot lacks.
@@ -194,7 +188,7 @@ impl Eq for Handed {}
 pub trait ProgramEvaluator: Send + Sync + fmt::Debug {
     /// Readies a program. `Err` is a message for a developer: the program came from our own planner.
     fn start(&self, program: &Bytes) -> Result<Box<dyn Program>, String>;
-    /// The keys of the rows that index entries refer to, by the `mapping` of [`KvTxn::prefetch_rows`]. It may leave any of them out.
+    /// The keys of the rows that index entries refer to, by the `mapping` of [`Txn::prefetch_rows`]. It may leave any of them out.
     fn row_keys(&self, mapping: &[u8], entries: &[(&Key, &Bytes)]) -> Vec<Key> {
         let _ = (mapping, entries);
         Vec::new()
@@ -278,7 +272,7 @@ impl Fingerprint {
     }
 }
 
-/// What somebody knows of a key without reading it ([`KvTxn::rely_on`]).
+/// What somebody knows of a key without reading it ([`Txn::rely_on`]).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Known {
     /// The key.
@@ -384,24 +378,6 @@ impl SessionId {
     pub const NONE: SessionId = SessionId(0);
 }
 
-/// Locks by name that one session holds, across its transactions. Dropping it releases them; so does the death of its node.
-#[async_trait]
-pub trait SessionLocks: Send {
-    /// Takes a lock, or makes one that is held as strong as asked. `false`: not without waiting.
-    ///
-    /// # Errors
-    /// [`KvError::LockTimeout`], [`KvError::Deadlock`], or the range cannot be reached; nothing has changed then.
-    async fn acquire(&mut self, name: &[u8], strength: LockStrength, wait: LockWait) -> Result<bool, KvError>;
-    /// Gives a lock up, or all of it but `keep`.
-    async fn release(&mut self, name: &[u8], keep: Option<LockStrength>) -> Result<(), KvError>;
-    /// Whether locks were lost: this node could not be heard for so long that others may have taken them.
-    fn lost(&self) -> bool;
-    /// Makes `txn` commit only at a timestamp at which no other session can have taken the locks that are held now.
-    fn protect(&self, txn: &mut dyn KvTxn) {
-        let _ = txn;
-    }
-}
-
 /// A lock that is held or waited for, as `pg_locks` shows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockInfo {
@@ -459,186 +435,3 @@ pub const DEADLOCK_TIMEOUT: Duration = Duration::from_millis(40);
 
 /// Locks that one node shows.
 pub const LOCKS_SHOWN_MAX: usize = 20_000;
-
-/// The key-value store as one gateway sees it.
-#[async_trait]
-pub trait Kv: Send + Sync + fmt::Debug {
-    /// Begins a transaction: `L = now().latest`. Sends nothing.
-    fn begin(&self, options: TxnOptions) -> Box<dyn KvTxn>;
-    /// The memory that the transactions and statements of this node share.
-    fn memory(&self) -> Arc<Budget> {
-        Budget::unlimited()
-    }
-    /// Registers the evaluator of scan programs, on every node before it serves.
-    fn register_programs(&self, evaluator: Arc<dyn ProgramEvaluator>);
-    /// Makes a range begin at `key`.
-    async fn split_at(&self, key: Key) -> Result<(), KvError>;
-    /// Removes everything that is stored in `span`, for good. The caller knows that no reader at or above `since` reads there, and that nobody writes there any
-    /// more. `false`: an older reader may still read there; ask again later.
-    async fn clear(&self, span: Span, since: Timestamp) -> Result<bool, KvError>;
-    /// The ranges that overlap `span`.
-    async fn ranges(&self, span: Span) -> Result<Vec<RangeInfo>, KvError>;
-    /// [`Kv::ranges`] with the present leaseholders instead of the last known ones, as far as they answer within a moment.
-    async fn ranges_with_leaseholders(&self, span: Span) -> Result<Vec<RangeInfo>, KvError> {
-        self.ranges(span).await
-    }
-    /// The ranges of the cluster that are asked for most, each with the node that leads it, the hottest first. Of nodes that do not answer within a moment there are none.
-    async fn hot_ranges(&self) -> Vec<(NodeId, HotRange)> {
-        Vec::new()
-    }
-    /// What tables want of their ranges has changed: all nodes look at it now. Without this they do so every few seconds. `false`: nobody moves replicas here.
-    async fn tell_of_wishes(&self) -> bool {
-        false
-    }
-    /// [`Kv::cuts`] of a span within one range, on its leaseholder's disk. Before cluster version 10 it is this node's.
-    async fn leaseholder_cuts(&self, span: &Span, parts: usize) -> Result<Vec<Key>, KvError> {
-        Ok(self.cuts(span, parts))
-    }
-    /// Ascending keys inside of `span` that cut it into at most `parts` parts of about the same size, as far as its rows are on this node's disk. They serve
-    /// callers that read some of the parts to learn about all. Empty if the span holds little or nothing.
-    fn cuts(&self, span: &Span, parts: usize) -> Vec<Key> {
-        let _ = (span, parts);
-        Vec::new()
-    }
-    /// The next numbers of the counter at `key`, which nobody else is given: as many as `wanted`, or up to a bound, but one at least; `None` at its end. Who asks when
-    /// another has his answer gets later ones. Its row, a [`CountState`], belongs to transactions too: a counter goes on from what they write.
-    /// Only from [`meridian_storage::Version::NEGOTIATED`] on: nodes of before do not know the request.
-    async fn count(&self, session: SessionId, key: &Key, rule: &CountRule, wanted: u64) -> Result<Option<Grant>, KvError>;
-    /// Gives the last `unused` numbers of a grant back, but not all of them. They come again if nobody has counted on.
-    async fn give_back(&self, key: &Key, grant: &Grant, unused: u64);
-    /// Where the counter at `key` stands. From the same version on.
-    async fn standing(&self, session: SessionId, key: &Key) -> Result<Standing, KvError>;
-    /// Writes entries of an index that nobody reads yet, outside of all transactions. They ascend by key and are as of `since`, a moment since which all who change rows
-    /// maintain the index. Answers the places of those that were left out: something was written under their keys after that, or another entry is there. From the
-    /// same version on. The caller keeps a transaction open that reads at `since`.
-    async fn fill(&self, since: Timestamp, entries: &[(Key, Bytes)]) -> Result<Vec<usize>, KvError>;
-    /// Reads one page of committed versions, outside of transactions (B1). The caller keeps a transaction open that reads at [`Export::oldest`], if that
-    /// may become older than the TTL. Only from [`BACKUPS`] on.
-    async fn export(&self, export: &Export) -> Result<ExportPage, KvError> {
-        let _ = export;
-        Err(KvError::Internal("this store has no backups".into()))
-    }
-    /// The spans of the ranges that this node leads, in no order. `true`: the range has no version between the two timestamps of
-    /// `changes`, now and later (B1). Sends nothing, and waits for no transaction.
-    async fn led_spans(&self, changes: Option<(Timestamp, Timestamp)>) -> Result<Vec<(Span, bool)>, KvError> {
-        let _ = changes;
-        Ok(Vec::new())
-    }
-    /// What [`KvTxn::record_change`] has stored. `None`: the cluster's version is below 10.
-    fn change_store(&self) -> Option<&dyn ChangeStore> {
-        None
-    }
-    /// Waits until every clock of the cluster has passed `at` (T3).
-    async fn wait_past(&self, at: Timestamp) {
-        let _ = at;
-    }
-
-    /// Writes values and tombstones that nobody reads yet, outside of transactions, and only under keys without a version (B2). They ascend by key.
-    /// Only from [`BACKUPS`] on.
-    async fn ingest(&self, entries: &[(Key, Option<Bytes>)]) -> Result<(), KvError> {
-        let _ = entries;
-        Err(KvError::Internal("this store has no backups".into()))
-    }
-    /// The locks that a session will hold: none yet.
-    fn session_locks(&self, session: SessionId) -> Box<dyn SessionLocks>;
-    /// Locks held and waited for, of rows and of sessions, on all nodes that answer at once; at most [`LOCKS_SHOWN_MAX`] a node.
-    async fn locks(&self) -> Vec<LockInfo>;
-    /// The locks on tables and other objects that a transaction of a session will hold: none yet.
-    fn object_locks(&self, session: SessionId) -> ObjectLocks {
-        let _ = session;
-        ObjectLocks::default()
-    }
-    /// The object locks held and waited for on all nodes that answer; at most [`LOCKS_SHOWN_MAX`] a node.
-    async fn list_object_locks(&self) -> Vec<ObjectLockInfo> {
-        Vec::new()
-    }
-    /// A listener for a session, without channels yet. Only from [`NOTIFICATIONS`] on.
-    fn listener(&self, session: SessionId) -> Result<Box<dyn Listener>, KvError> {
-        let _ = session;
-        Err(KvError::Internal("this store has no notifications".into()))
-    }
-    /// Announces the notifications of `txn` to the gateways that listen. The caller commits next, and passes the result to [`Publication::finish`].
-    /// Dropping the future withdraws the announcement. Only from [`NOTIFICATIONS`] on.
-    async fn publish(
-        &self,
-        session: SessionId,
-        notifications: &[Notification],
-        txn: &mut dyn KvTxn,
-        wait: LockWait,
-    ) -> Result<Box<dyn Publication>, KvError> {
-        let _ = (session, notifications, txn, wait);
-        Err(KvError::Internal("this store has no notifications".into()))
-    }
-    /// How full this node's queue of notifications is.
-    fn notification_queue(&self) -> NotificationQueue {
-        NotificationQueue::default()
-    }
-    /// How long the session waits for a lock before it searches for deadlocks. It is to be set back to [`DEADLOCK_TIMEOUT`] when the session ends.
-    fn set_deadlock_timeout(&self, session: SessionId, timeout: Duration) {
-        let _ = (session, timeout);
-    }
-    /// Names the one key that every gateway caches under its lease. All nodes must name the same, its values must never repeat, and no other key may begin
-    /// with it. The receiver wakes when this gateway has seen a new value.
-    fn watch(&self, key: Key) -> watch::Receiver<u64> {
-        let _ = key;
-        watch::channel(0).1
-    }
-    /// The value of the watched key at `at`, if this gateway's lease covers that timestamp. Sends nothing.
-    fn watched_at(&self, at: Timestamp) -> Option<Bytes> {
-        let _ = at;
-        None
-    }
-    /// Begins a transaction that only scans, on behalf of one at any node ([`KvTxn::leaf_state`]).
-    fn begin_leaf(&self, state: &[u8]) -> Result<Box<dyn KvTxn>, KvError> {
-        let _ = state;
-        Err(KvError::Internal("this store runs no leaves".into()))
-    }
-    /// Has `handler` answer the [`Kv::call`]s of other nodes, for as long as it lives.
-    fn serve_calls(&self, handler: Weak<dyn CallHandler>) {
-        let _ = handler;
-    }
-    /// Sends a message to the [`CallHandler`] of a node, and waits for the answer for as long as that node can be reached. `is_trip`: a statement
-    /// waits for it. Only from [`FORWARDED_CALLS`] on.
-    async fn call(&self, node: NodeId, body: Vec<u8>, is_trip: bool) -> Result<Bytes, CallFailure> {
-        let _ = (node, body, is_trip);
-        Err(CallFailure::NotDelivered)
-    }
-    /// Whether this node is the leaseholder of the range of `key`. Sends nothing.
-    fn has_lease_of(&self, key: &[u8]) -> bool {
-        let _ = key;
-        true
-    }
-    /// This node.
-    fn node(&self) -> NodeId;
-    /// All nodes that are known here, and where each stands.
-    fn nodes(&self) -> Vec<NodeInfo>;
-    /// Their number. Unlike [`Kv::nodes`], it costs the same in a cluster of any size.
-    fn node_count(&self) -> usize {
-        self.nodes().len()
-    }
-    /// In which forms stored values and scan programs may be written now.
-    fn version(&self) -> ActiveVersion;
-    /// `now().latest` of this gateway's clock: what `AS OF SYSTEM TIME` may not exceed.
-    fn now(&self) -> Timestamp;
-    /// The time of day that people are shown (`now()`): that of the gateway's host. Timestamps may differ from it while the host's clock is wrong.
-    fn wall(&self) -> Timestamp {
-        self.now()
-    }
-    /// The timestamp at which a moment of that time of day is to be read.
-    fn at_wall(&self, wall: Timestamp) -> Timestamp {
-        wall
-    }
-    /// A time at which any replica can normally be read: as far back as closed timestamps trail, and a little more.
-    fn follower_read_timestamp(&self) -> Timestamp;
-    /// The latest time at which everything on this node can be read without asking another: what it leads, and what is closed of the rest.
-    fn closed_nearby(&self) -> Timestamp;
-    /// The ranges that have a replica in this node's region, each with the latest timestamp at which it can be read there, oldest first.
-    async fn readable_in_region(&self) -> Arc<[(Span, Timestamp)]> {
-        Arc::new([(Span::all(), self.closed_nearby())])
-    }
-    /// If this node reaches no other region, and the range of `key` has no quorum without them: a sentence that names the missing nodes.
-    async fn cut_off_from(&self, key: &[u8]) -> Option<String> {
-        let _ = key;
-        None
-    }
-}

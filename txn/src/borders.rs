@@ -5,16 +5,17 @@ use meridian_replication::span_config::borders::{border_key, border_rows};
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
 
-use crate::api::{Columns, Expect, Kv, KvError, KvTxn, Scan, TxnOptions};
+use crate::api::{Columns, Expect, KvError, Scan, TxnOptions};
+use crate::{Kv, Txn};
 
 /// Makes a range begin at `key`, for good.
-pub async fn split_for_good(kv: &dyn Kv, key: &Key) -> Result<(), KvError> {
+pub async fn split_for_good(kv: &Kv, key: &Key) -> Result<(), KvError> {
     keep_border(kv, key).await?;
     kv.split_at(key.clone()).await
 }
 
 /// Notes that a range is to begin at `key`.
-pub async fn keep_border(kv: &dyn Kv, key: &Key) -> Result<(), KvError> {
+pub async fn keep_border(kv: &Kv, key: &Key) -> Result<(), KvError> {
     let mut txn = kv.begin(TxnOptions::default());
     loop {
         match note(txn.as_mut(), border_key(key)).await {
@@ -24,13 +25,13 @@ pub async fn keep_border(kv: &dyn Kv, key: &Key) -> Result<(), KvError> {
     }
 }
 
-async fn note(txn: &mut dyn KvTxn, row: Key) -> Result<(), KvError> {
+async fn note(txn: &mut Txn, row: Key) -> Result<(), KvError> {
     txn.put(row, Bytes::from_static(&[1]), Expect::AsRead)?;
     txn.commit().await.map(|_| ())
 }
 
 /// Takes back what was noted of borders in `span`: ranges may become one there again. Answers how many there were.
-pub async fn release_borders(kv: &dyn Kv, span: &Span) -> Result<usize, KvError> {
+pub async fn release_borders(kv: &Kv, span: &Span) -> Result<usize, KvError> {
     let mut txn = kv.begin(TxnOptions::default());
     loop {
         let released = match forget_borders(txn.as_mut(), span).await {
@@ -45,7 +46,7 @@ pub async fn release_borders(kv: &dyn Kv, span: &Span) -> Result<usize, KvError>
 }
 
 /// The same as a part of a transaction.
-pub async fn forget_borders(txn: &mut dyn KvTxn, span: &Span) -> Result<usize, KvError> {
+pub async fn forget_borders(txn: &mut Txn, span: &Span) -> Result<usize, KvError> {
     let (mut count, mut rest) = (0, Some(border_rows(span)));
     while let Some(span) = rest {
         let scan = Scan {

@@ -1,7 +1,8 @@
 //! Strictly serializable transactions over ranges.
 //!
 //! ```text
-//!   api            what SQL sees: `Kv`, `KvTxn`, requests, errors, scan programs
+//!   api            the types that SQL shares with this crate: reads, errors, scan programs
+//!   kv             the store as SQL sees it: `Kv` begins each `Txn`
 //!   node           the assembly of one node
 //!   config         limits and periods
 //!   coordinator    one transaction at its gateway: buffer, savepoints, read set, commit, the reply rule (T1, T3, C1–C11)
@@ -31,6 +32,7 @@ mod digest;
 #[cfg(test)]
 #[path = "../../storage/src/forms.rs"]
 mod forms;
+mod kv;
 #[cfg(test)]
 mod layering;
 mod leaseholder;
@@ -47,8 +49,12 @@ mod system;
 pub use attempt::coordinator;
 pub use borders::{forget_borders, keep_border, release_borders, split_for_good};
 pub use config::{CacheKind, Config};
+pub use coordinator::notifications::{Listener, Publication};
+pub use coordinator::object_locks::ObjectLocks;
+pub use coordinator::{SessionLocks, StatementState, Txn};
+pub use kv::Kv;
 pub use leaseholder::{Leaseholders, RowCacheUsage};
-pub use node::{Foundation, Node};
+pub use node::Foundation;
 pub use record::staged_at;
 pub use residency::prepare;
 pub use system::System;

@@ -37,7 +37,6 @@ enum Outcome {
 
 /// The newest surviving copy of a key.
 #[derive(Clone, Copy)]
-#[non_exhaustive]
 pub struct Replica<'a> {
     store: &'a dyn Engine,
     closed: Option<Timestamp>,

@@ -15,13 +15,14 @@ use meridian_storage::{Key, Span};
 use tokio::time::{Instant, sleep};
 
 use crate::api::span_config::{SpanConfig, span_config_key};
-use crate::api::{Expect, Kv, KvError, KvTxn, TxnOptions};
+use crate::api::{Expect, KvError, TxnOptions};
+use crate::{Kv, Txn};
 
 /// Between two looks at where replicas are.
 const LOOK: Duration = Duration::from_millis(50);
 
 /// Gives each of these stretches, by where it begins, ranges of its own without a replica where none may be. [`KvError::Unavailable`] if that takes longer than `limit`.
-pub async fn prepare(kv: &dyn Kv, stretches: &[(Key, SpanConfig)], limit: Duration) -> Result<(), KvError> {
+pub async fn prepare(kv: &Kv, stretches: &[(Key, SpanConfig)], limit: Duration) -> Result<(), KvError> {
     write_down(kv, stretches).await?;
     if !kv.tell_of_wishes().await {
         return Ok(());
@@ -45,7 +46,7 @@ pub async fn prepare(kv: &dyn Kv, stretches: &[(Key, SpanConfig)], limit: Durati
     Ok(())
 }
 
-async fn write_down(kv: &dyn Kv, stretches: &[(Key, SpanConfig)]) -> Result<(), KvError> {
+async fn write_down(kv: &Kv, stretches: &[(Key, SpanConfig)]) -> Result<(), KvError> {
     let mut txn = kv.begin(TxnOptions::default());
     loop {
         match put_all(txn.as_mut(), stretches).await {
@@ -55,7 +56,7 @@ async fn write_down(kv: &dyn Kv, stretches: &[(Key, SpanConfig)]) -> Result<(), 
     }
 }
 
-async fn put_all(txn: &mut dyn KvTxn, stretches: &[(Key, SpanConfig)]) -> Result<(), KvError> {
+async fn put_all(txn: &mut Txn, stretches: &[(Key, SpanConfig)]) -> Result<(), KvError> {
     for (start, wish) in stretches {
         txn.put(span_config_key(start), wish.to_stored(), Expect::AsRead)?;
     }
@@ -63,7 +64,7 @@ async fn put_all(txn: &mut dyn KvTxn, stretches: &[(Key, SpanConfig)]) -> Result
 }
 
 /// Whether a stretch has ranges of its own, and no replica of them is where none may be. Has them split off if not.
-async fn is_home(kv: &dyn Kv, stretch: &Span, wish: &SpanConfig) -> Result<bool, KvError> {
+async fn is_home(kv: &Kv, stretch: &Span, wish: &SpanConfig) -> Result<bool, KvError> {
     let ranges = kv.ranges(stretch.clone()).await?;
     for range in &ranges {
         let span = &range.descriptor.span;

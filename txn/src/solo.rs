@@ -30,10 +30,11 @@ use parking_lot::{Mutex, RwLock};
 use rand::Rng as _;
 use tokio::sync::Notify;
 
-use crate::api::{Expect, Kv, TxnOptions};
+use crate::api::{Expect, TxnOptions};
 use crate::config::Config;
+use crate::kv::Kv;
 use crate::leaseholder::Leaseholders;
-use crate::node::{Foundation, Node};
+use crate::node::Foundation;
 
 /// The regions of the nodes, in turn.
 pub const REGIONS: [&str; 3] = ["us-east", "eu-west", "ap-south"];
@@ -68,7 +69,7 @@ struct Shared {
 /// A node of a [`Cluster`].
 struct Member {
     events: Arc<Leaseholders>,
-    node: OnceLock<Arc<Node>>,
+    node: OnceLock<Arc<Kv>>,
     handler: OnceLock<Arc<dyn Handler>>,
     clock: Clock,
     tasks: TaskGroup,
@@ -125,7 +126,7 @@ impl std::fmt::Debug for Cluster {
 }
 
 /// Starts a store of one node over `engine`. Must be called inside a tokio runtime.
-pub fn start(engine: Arc<dyn Engine>, clock: Clock, entropy: &Entropy, tasks: TaskGroup) -> Arc<Node> {
+pub fn start(engine: Arc<dyn Engine>, clock: Clock, entropy: &Entropy, tasks: TaskGroup) -> Arc<Kv> {
     start_with_host(engine, clock, entropy, tasks, Config::default()).0
 }
 
@@ -136,7 +137,7 @@ pub fn start_with_host(
     entropy: &Entropy,
     tasks: TaskGroup,
     config: Config,
-) -> (Arc<Node>, Arc<Cluster>) {
+) -> (Arc<Kv>, Arc<Cluster>) {
     let (cluster, mut nodes) = Cluster::start(engine, vec![(clock, tasks)], 1, entropy, config);
     (nodes.remove(0), cluster)
 }
@@ -149,7 +150,7 @@ impl Cluster {
         replicas: u32,
         entropy: &Entropy,
         config: Config,
-    ) -> (Arc<Cluster>, Vec<Arc<Node>>) {
+    ) -> (Arc<Cluster>, Vec<Arc<Kv>>) {
         let cluster = Arc::new(Cluster {
             engine,
             members: RwLock::default(),
@@ -198,7 +199,7 @@ impl Cluster {
                     tasks,
                 };
                 let events = cluster.members.read()[&id].events.clone();
-                let node = Node::start(&events, foundation, config.clone());
+                let node = Kv::start(&events, foundation, config.clone());
                 let _ = cluster.members.read()[&id].node.set(node.clone());
                 node
             })

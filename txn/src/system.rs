@@ -8,22 +8,23 @@ use meridian_replication::api::{SystemError, SystemKv};
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
 
-use crate::api::{Columns, Expect, Get, Got, Kv, KvError, KvTxn, LockStrength, LockWait, Locking, Scan, TxnOptions};
+use crate::api::{Columns, Expect, Get, Got, KvError, LockStrength, LockWait, Locking, Scan, TxnOptions};
+use crate::{Kv, Txn};
 
 /// Attempts of one call before the control plane is told to come again later.
 const TRIES_MAX: u32 = 20;
 
 /// [`SystemKv`] over a [`Kv`].
 #[derive(Debug)]
-pub struct System(Arc<dyn Kv>);
+pub struct System(Arc<Kv>);
 
 impl System {
     /// Over `kv`.
-    pub fn new(kv: Arc<dyn Kv>) -> Arc<Self> {
+    pub fn new(kv: Arc<Kv>) -> Arc<Self> {
         Arc::new(System(kv))
     }
 
-    fn begin(&self, read_only: bool) -> Box<dyn KvTxn> {
+    fn begin(&self, read_only: bool) -> Box<Txn> {
         self.0.begin(TxnOptions { read_only, ..TxnOptions::default() })
     }
 }
@@ -32,7 +33,7 @@ fn told(error: KvError) -> SystemError {
     SystemError(error.to_string())
 }
 
-async fn swap(txn: &mut dyn KvTxn, key: &Key, expected: Option<&Bytes>, new: Option<&Bytes>) -> Result<bool, KvError> {
+async fn swap(txn: &mut Txn, key: &Key, expected: Option<&Bytes>, new: Option<&Bytes>) -> Result<bool, KvError> {
     let lock = Some(Locking { strength: LockStrength::Update, wait: LockWait::Block(None) });
     let got = txn.get(vec![Get { key: key.clone(), columns: Columns::All, lock }]).await?;
     let same = matches!(got.first(), Some(Got::Value(value)) if value.as_ref() == expected);

@@ -9,7 +9,7 @@ use meridian_storage::memory::MemoryEngine;
 use meridian_storage::mvcc::{Export, Selection, unpack_versions};
 use meridian_storage::{Key, Span};
 use meridian_txn::api::*;
-use meridian_txn::{Config, Node, solo};
+use meridian_txn::{Config, Kv, Txn, solo};
 
 const TTL: Duration = Duration::from_secs(100);
 
@@ -21,7 +21,7 @@ fn entries(entries: &[(u8, Option<&'static str>)]) -> Vec<(Key, Option<Bytes>)> 
     entries.iter().map(|(number, value)| (key(*number), value.map(Bytes::from))).collect()
 }
 
-async fn two_ranges() -> Arc<Node> {
+async fn two_ranges() -> Arc<Kv> {
     let physical = Arc::new(SimulatedClock::new(tokio::time::Instant::now(), 1_750_000_000_000_000_000));
     let (clock, config) = (Clock::new(physical).unwrap(), Config { gc_ttl: TTL, ..Config::default() });
     let (node, _) = solo::start_with_host(Arc::new(MemoryEngine::new()), clock, &Entropy::seeded(1), TaskGroup::new(), config);
@@ -29,14 +29,14 @@ async fn two_ranges() -> Arc<Node> {
     node
 }
 
-async fn commit(mut txn: Box<dyn KvTxn>, writes: &[(u8, Option<&'static str>)]) -> Timestamp {
+async fn commit(mut txn: Box<Txn>, writes: &[(u8, Option<&'static str>)]) -> Timestamp {
     for (key, value) in entries(writes) {
         txn.write(key, value, Expect::AsRead).unwrap();
     }
     txn.commit().await.unwrap()
 }
 
-async fn export(node: &Node, at: Timestamp, selection: Selection) -> Result<Vec<(Key, Option<Bytes>)>, KvError> {
+async fn export(node: &Kv, at: Timestamp, selection: Selection) -> Result<Vec<(Key, Option<Bytes>)>, KvError> {
     let (mut found, mut next) = (Vec::new(), Some(Export::new(Span::prefix(vec![0x10, b'r']), at, selection)));
     while let Some(export) = next {
         let page = node.export(&export).await?;

@@ -9,7 +9,7 @@ use meridian_storage::memory::MemoryEngine;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
 use meridian_txn::api::*;
-use meridian_txn::{Config, Node, solo};
+use meridian_txn::{Config, Kv, Txn, solo};
 
 fn key(k: &str) -> Key {
     Key::from(format!("\x10{k}"))
@@ -19,7 +19,7 @@ fn bytes(v: &str) -> Bytes {
     Bytes::from(v.to_string())
 }
 
-async fn store(splits: &[&str]) -> (Arc<Node>, Arc<solo::Cluster>) {
+async fn store(splits: &[&str]) -> (Arc<Kv>, Arc<solo::Cluster>) {
     let physical = Arc::new(SimulatedClock::new(tokio::time::Instant::now(), 1_750_000_000_000_000_000));
     let clock = Clock::new(physical).unwrap();
     let (node, host) =
@@ -30,17 +30,17 @@ async fn store(splits: &[&str]) -> (Arc<Node>, Arc<solo::Cluster>) {
     (node, host)
 }
 
-fn begin(node: &Node) -> Box<dyn KvTxn> {
+fn begin(node: &Kv) -> Box<Txn> {
     let mut txn = node.begin(TxnOptions::default());
     txn.begin_statement();
     txn
 }
 
-async fn read(txn: &mut dyn KvTxn, k: &str) -> Result<Option<String>, KvError> {
+async fn read(txn: &mut Txn, k: &str) -> Result<Option<String>, KvError> {
     get(txn, k, None).await
 }
 
-async fn get(txn: &mut dyn KvTxn, k: &str, lock: Option<Locking>) -> Result<Option<String>, KvError> {
+async fn get(txn: &mut Txn, k: &str, lock: Option<Locking>) -> Result<Option<String>, KvError> {
     match txn.get(vec![Get { key: key(k), columns: Columns::All, lock }]).await?.pop() {
         Some(Got::Value(v)) => Ok(v.map(|v| String::from_utf8(v.to_vec()).unwrap())),
         other => panic!("{other:?}"),
@@ -49,12 +49,12 @@ async fn get(txn: &mut dyn KvTxn, k: &str, lock: Option<Locking>) -> Result<Opti
 
 const UPDATE: Option<Locking> = Some(Locking { strength: LockStrength::Update, wait: LockWait::Block(None) });
 
-async fn put(txn: &mut dyn KvTxn, k: &str, v: &str) {
+async fn put(txn: &mut Txn, k: &str, v: &str) {
     txn.put(key(k), bytes(v), Expect::AsRead).unwrap();
     txn.begin_statement();
 }
 
-async fn all(txn: &mut dyn KvTxn, direction: Direction, limit: u64) -> Vec<String> {
+async fn all(txn: &mut Txn, direction: Direction, limit: u64) -> Vec<String> {
     let (mut rows, mut left) = (vec![], Some(Span::new(key(""), vec![0x11])));
     while let Some(span) = left {
         let page = txn
@@ -310,7 +310,7 @@ async fn a_big_transaction_commits_by_its_record_and_is_seen_whole() {
         txn.put(key(&format!("r{i:07}")), Bytes::from(vec![b'x'; 200]), Expect::Absent).unwrap();
     }
     let commit = tokio::spawn(async move { txn.commit().await });
-    let rows = |mut txn: Box<dyn KvTxn>| async move { all(&mut *txn, Direction::Forward, 0).await.len() };
+    let rows = |mut txn: Box<Txn>| async move { all(&mut *txn, Direction::Forward, 0).await.len() };
     while !commit.is_finished() {
         tokio::time::sleep(Duration::from_millis(20)).await;
         let seen = rows(begin(&node)).await;

@@ -10,7 +10,7 @@ use meridian_storage::memory::MemoryEngine;
 use meridian_storage::mvcc::{self, Direction};
 use meridian_storage::{Key, Span};
 use meridian_txn::api::*;
-use meridian_txn::{Config, Node, solo};
+use meridian_txn::{Config, Kv, Txn, solo};
 
 const ROWS: usize = 300;
 
@@ -27,7 +27,7 @@ fn rows(numbers: impl IntoIterator<Item = usize>) -> Vec<(Key, Bytes)> {
 }
 
 struct Store {
-    node: Arc<Node>,
+    node: Arc<Kv>,
     engine: Arc<MemoryEngine>,
     _host: Arc<solo::Cluster>,
 }
@@ -43,7 +43,7 @@ impl Store {
         Store { node, engine, _host: host }
     }
 
-    fn begin(&self) -> Box<dyn KvTxn> {
+    fn begin(&self) -> Box<Txn> {
         let mut txn = self.node.begin(TxnOptions::default());
         txn.begin_statement();
         txn
@@ -75,7 +75,7 @@ impl Store {
     }
 }
 
-async fn count(txn: &mut dyn KvTxn) -> usize {
+async fn count(txn: &mut Txn) -> usize {
     let (mut found, mut left) = (0, Some(table()));
     while let Some(span) = left {
         let scan =
@@ -87,7 +87,7 @@ async fn count(txn: &mut dyn KvTxn) -> usize {
     found
 }
 
-async fn load(txn: &mut dyn KvTxn, keep: bool) {
+async fn load(txn: &mut Txn, keep: bool) {
     let all = rows(0..ROWS);
     for portion in all.chunks(64) {
         assert!(txn.can_lay(&table()));
@@ -284,7 +284,7 @@ async fn a_savepoint_after_a_load_is_like_any_other() {
 }
 
 /// Node 2 leads the rows from 100 on, node 1 the others, and with them the record of a load of all.
-async fn led_by_two() -> (Arc<solo::Cluster>, Vec<Arc<Node>>) {
+async fn led_by_two() -> (Arc<solo::Cluster>, Vec<Arc<Kv>>) {
     let members = (0..3).map(|_| {
         let physical = Arc::new(SimulatedClock::new(tokio::time::Instant::now(), 1_750_000_000_000_000_000));
         (Clock::new(physical).unwrap(), TaskGroup::new())

@@ -9,7 +9,7 @@ use meridian_storage::memory::MemoryEngine;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
 use meridian_txn::api::*;
-use meridian_txn::{CacheKind, Config, Node, solo};
+use meridian_txn::{CacheKind, Config, Kv, Txn, solo};
 
 const ROWS: usize = 2000;
 
@@ -64,14 +64,14 @@ impl Packer for Echo {
     }
 }
 
-async fn write_all(node: &Node, value: &'static str) {
+async fn write_all(node: &Kv, value: &'static str) {
     let mut txn = node.begin(TxnOptions::default());
     txn.begin_statement();
     (0..ROWS).for_each(|n| txn.put(format!("\x10{n:05}").into(), value.into(), Expect::AsRead).unwrap());
     txn.commit().await.unwrap();
 }
 
-async fn start(unused_caches: Vec<CacheKind>) -> (Arc<Node>, impl Sized) {
+async fn start(unused_caches: Vec<CacheKind>) -> (Arc<Kv>, impl Sized) {
     let physical = Arc::new(SimulatedClock::new(tokio::time::Instant::now(), 1_750_000_000_000_000_000));
     let (clock, config) = (Clock::new(physical).unwrap(), Config { unused_caches, column_block_rows: 256, ..Config::default() });
     let (node, host) = solo::start_with_host(Arc::new(MemoryEngine::new()), clock, &Entropy::seeded(7), TaskGroup::new(), config);
@@ -80,7 +80,7 @@ async fn start(unused_caches: Vec<CacheKind>) -> (Arc<Node>, impl Sized) {
     (node, host)
 }
 
-async fn assert_old_rows_come_in_blocks(txn: &mut dyn KvTxn) {
+async fn assert_old_rows_come_in_blocks(txn: &mut Txn) {
     let (mut left, mut rows) = (Some(Span::prefix(Key::from("\x100"))), Vec::new());
     while let Some(span) = left {
         let (direction, columns, program) = (Direction::Forward, Columns::All, Some(Bytes::from("echo")));

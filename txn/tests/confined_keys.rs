@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use meridian_clock::controls::{Mechanism, switch_off_mechanisms};
+use meridian_clock::controls::{Control, switch_off};
 use meridian_clock::{Clock, Entropy, SimulatedClock, TaskGroup};
 use meridian_storage::{Key, MemoryEngine, Reader, Space, Span};
 use meridian_txn::api::*;
@@ -64,7 +64,7 @@ async fn is_copied(other: &str) -> bool {
 async fn a_commit_copies_no_confined_key() {
     for other in ["a/below", "z/above", "u/another region"] {
         assert!(!is_copied(other).await, "{other}");
-        let _off = switch_off_mechanisms(&[Mechanism::DetachedAnchors]);
+        let _off = switch_off(&[Control::DetachedAnchors]);
         assert!(is_copied(other).await, "{other}");
     }
 }

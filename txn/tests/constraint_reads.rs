@@ -9,14 +9,14 @@ use meridian_storage::memory::MemoryEngine;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
 use meridian_txn::api::*;
-use meridian_txn::solo;
+use meridian_txn::{Txn, solo};
 use tokio::time::{Instant, sleep};
 
 fn parent() -> Key {
     Key::from_static(b"p")
 }
 
-async fn children(txn: &mut Box<dyn KvTxn>) -> usize {
+async fn children(txn: &mut Box<Txn>) -> usize {
     let scan = Scan {
         span: Span::new("c", "d"),
         direction: Direction::Forward,

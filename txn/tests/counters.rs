@@ -8,7 +8,7 @@ use meridian_clock::{Clock, Entropy, Rng, SimulatedClock, TaskGroup};
 use meridian_replication::api::NodeId;
 use meridian_storage::{Key, MemoryEngine};
 use meridian_txn::api::*;
-use meridian_txn::{Config, Node, solo};
+use meridian_txn::{Config, Kv, solo};
 use parking_lot::Mutex;
 use rand::Rng as _;
 
@@ -19,7 +19,7 @@ fn key(n: usize) -> Key {
     Key::from(vec![0x10, b'a' + n as u8])
 }
 
-fn cluster(nodes: usize, seed: u64) -> (Arc<solo::Cluster>, Vec<Arc<Node>>) {
+fn cluster(nodes: usize, seed: u64) -> (Arc<solo::Cluster>, Vec<Arc<Kv>>) {
     let members = (0..nodes)
         .map(|_| {
             let physical = Arc::new(SimulatedClock::new(tokio::time::Instant::now(), 1_750_000_000_000_000_000));
@@ -29,11 +29,11 @@ fn cluster(nodes: usize, seed: u64) -> (Arc<solo::Cluster>, Vec<Arc<Node>>) {
     solo::Cluster::start(Arc::new(MemoryEngine::new()), members, 3.min(nodes as u32), &Entropy::seeded(seed), Config::default())
 }
 
-async fn next(node: &Node) -> i64 {
+async fn next(node: &Kv) -> i64 {
     node.count(NOBODY, &key(0), &RULE, 1).await.unwrap().unwrap().numbers.first
 }
 
-async fn row(node: &Node, key: &Key) -> Option<CountState> {
+async fn row(node: &Kv, key: &Key) -> Option<CountState> {
     // Rows are written at the present, and time stands still here.
     tokio::time::sleep(Duration::from_millis(1)).await;
     let mut txn = node.begin(TxnOptions::default());
@@ -44,7 +44,7 @@ async fn row(node: &Node, key: &Key) -> Option<CountState> {
     }
 }
 
-async fn set_row(node: &Node, key: &Key, state: CountState) -> Result<(), KvError> {
+async fn set_row(node: &Kv, key: &Key, state: CountState) -> Result<(), KvError> {
     let mut txn = node.begin(TxnOptions::default());
     txn.put(key.clone(), state.encode(), Expect::AsRead)?;
     txn.commit().await.map(|_| ())
@@ -117,7 +117,7 @@ async fn many_at_once_and_what_nobody_used() {
 }
 
 /// Four nodes, of which the last holds no replica, and calls that take time.
-async fn remote_gateway(seed: u64) -> (Arc<solo::Cluster>, Vec<Arc<Node>>) {
+async fn remote_gateway(seed: u64) -> (Arc<solo::Cluster>, Vec<Arc<Kv>>) {
     let (host, nodes) = cluster(4, seed);
     assert_eq!(next(&nodes[3]).await, 1);
     host.set_network(solo::NetworkFaults { delay_ms_max: 20, ..Default::default() });
@@ -128,7 +128,7 @@ async fn remote_gateway(seed: u64) -> (Arc<solo::Cluster>, Vec<Arc<Node>>) {
 async fn a_gateway_combines_unsent_requests_and_keeps_their_order() {
     let (_host, nodes) = remote_gateway(5).await;
     let (events, before) = (&AtomicU64::new(0), nodes[3].remote_requests());
-    let client = async |node: &Node| {
+    let client = async |node: &Kv| {
         let mut log = Vec::new();
         for _ in 0..10 {
             let begun = events.fetch_add(1, Ordering::Relaxed);
@@ -197,7 +197,7 @@ fn wrong(log: &[Taken]) -> Option<String> {
 }
 
 struct Client {
-    node: Arc<Node>,
+    node: Arc<Kv>,
     events: Arc<AtomicU64>,
     log: Arc<Mutex<Vec<Taken>>>,
     /// The counter that it sets by transactions: nobody else does. `None`: none, or nobody knows what became of the last one.

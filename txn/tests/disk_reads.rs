@@ -9,7 +9,7 @@ use meridian_storage::disk_reads::{DiskReads, ReadSpeed};
 use meridian_storage::mvcc::{self, AttemptId, Direction};
 use meridian_storage::{Batch, Engine, Key, RocksEngine, RocksOptions, Span};
 use meridian_txn::api::*;
-use meridian_txn::{Node, solo};
+use meridian_txn::{Kv, solo};
 use parking_lot::{Condvar, Mutex};
 use tempfile::TempDir;
 
@@ -59,7 +59,7 @@ fn value(row: u64) -> Bytes {
 }
 
 /// Only row 0 is in memory, and the gate is closed.
-async fn start() -> (TempDir, Arc<Node>, Arc<Gate>) {
+async fn start() -> (TempDir, Arc<Kv>, Arc<Gate>) {
     let (dir, gate, mut batch) = (TempDir::new().unwrap(), Arc::new(Gate::default()), Batch::new());
     let engine = Arc::new(RocksEngine::open(dir.path(), &RocksOptions { min_free_bytes: 0, ..RocksOptions::default() }).unwrap());
     (0..ROWS).for_each(|row| mvcc::put_version(&mut batch, &key(row), Timestamp::from_raw(1), AttemptId(1), Some(&value(row))));
@@ -76,7 +76,7 @@ async fn start() -> (TempDir, Arc<Node>, Arc<Gate>) {
     (dir, node, gate)
 }
 
-async fn read(node: Arc<Node>, rows: Vec<u64>) {
+async fn read(node: Arc<Kv>, rows: Vec<u64>) {
     let mut txn = node.begin(TxnOptions::default());
     txn.begin_statement();
     let got = txn.get(rows.iter().map(|row| Get { key: key(*row), columns: Columns::All, lock: None }).collect()).await.unwrap();
@@ -84,7 +84,7 @@ async fn read(node: Arc<Node>, rows: Vec<u64>) {
     txn.commit().await.unwrap();
 }
 
-async fn rewrite(node: Arc<Node>, row: u64) {
+async fn rewrite(node: Arc<Kv>, row: u64) {
     let mut txn = node.begin(TxnOptions::default());
     txn.begin_statement();
     let lock = Some(Locking { strength: LockStrength::Update, wait: LockWait::Block(None) });
@@ -93,7 +93,7 @@ async fn rewrite(node: Arc<Node>, row: u64) {
     txn.commit().await.unwrap();
 }
 
-async fn scan(node: Arc<Node>, row: u64, direction: Direction) {
+async fn scan(node: Arc<Kv>, row: u64, direction: Direction) {
     let mut txn = node.begin(TxnOptions::default());
     txn.begin_statement();
     let span = Span::new(key(row), key(row + 50));
@@ -101,7 +101,7 @@ async fn scan(node: Arc<Node>, row: u64, direction: Direction) {
     assert_eq!(txn.scan(scan).await.unwrap().rows.len(), 50);
 }
 
-async fn insert_duplicate(node: Arc<Node>, row: u64) {
+async fn insert_duplicate(node: Arc<Kv>, row: u64) {
     let mut txn = node.begin(TxnOptions::default());
     txn.begin_statement();
     txn.put(key(row), Bytes::new(), Expect::Absent).unwrap();

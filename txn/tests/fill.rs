@@ -11,7 +11,7 @@ use meridian_storage::memory::MemoryEngine;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
 use meridian_txn::api::*;
-use meridian_txn::{Config, Node, solo};
+use meridian_txn::{Config, Kv, Txn, solo};
 use rand::Rng as _;
 
 const ROWS: u8 = 60;
@@ -26,19 +26,19 @@ fn entry(v: u8, id: u8) -> Key {
     Key::from(vec![0x10, b'x', v, id])
 }
 
-fn store(seed: u64) -> (Arc<Node>, Arc<solo::Cluster>) {
+fn store(seed: u64) -> (Arc<Kv>, Arc<solo::Cluster>) {
     let physical = Arc::new(SimulatedClock::new(tokio::time::Instant::now(), 1_750_000_000_000_000_000));
     let clock = Clock::new(physical).unwrap();
     solo::start_with_host(Arc::new(MemoryEngine::new()), clock, &Entropy::seeded(seed), TaskGroup::new(), Config::default())
 }
 
-fn begin(node: &Node) -> Box<dyn KvTxn> {
+fn begin(node: &Kv) -> Box<Txn> {
     let mut txn = node.begin(TxnOptions::default());
     txn.begin_statement();
     txn
 }
 
-async fn all(txn: &mut dyn KvTxn, prefix: u8) -> Vec<(Key, Bytes)> {
+async fn all(txn: &mut Txn, prefix: u8) -> Vec<(Key, Bytes)> {
     let (mut rows, mut left) = (Vec::new(), Some(Span::prefix(vec![0x10, prefix])));
     while let Some(span) = left {
         let (direction, columns) = (Direction::Forward, Columns::All);
@@ -49,7 +49,7 @@ async fn all(txn: &mut dyn KvTxn, prefix: u8) -> Vec<(Key, Bytes)> {
     rows
 }
 
-async fn put(node: &Node, writes: &[(Key, Option<&'static [u8]>)]) {
+async fn put(node: &Kv, writes: &[(Key, Option<&'static [u8]>)]) {
     let mut txn = begin(node);
     for (key, value) in writes {
         match value {
@@ -61,7 +61,7 @@ async fn put(node: &Node, writes: &[(Key, Option<&'static [u8]>)]) {
 }
 
 /// Gives a row another value, removes it, or makes it anew; and its entry along.
-async fn change(node: &Node, id: u8, v: Option<u8>) -> Result<(), KvError> {
+async fn change(node: &Kv, id: u8, v: Option<u8>) -> Result<(), KvError> {
     let mut txn = begin(node);
     let got = txn.get(vec![Get { key: row(id), columns: Columns::All, lock: UPDATE }]).await?;
     if let Got::Value(Some(old)) = &got[0] {

@@ -8,7 +8,7 @@ use meridian_clock::{Clock, Entropy, SimulatedClock, TaskGroup, Timestamp};
 use meridian_storage::mvcc::{self, AttemptId, CollectLimits};
 use meridian_storage::{Batch, Engine, Key, MemoryEngine, Span};
 use meridian_txn::api::*;
-use meridian_txn::{Config, Node, solo};
+use meridian_txn::{Config, Kv, solo};
 
 const TTL: Duration = Duration::from_secs(60);
 
@@ -16,7 +16,7 @@ fn key(row: u32) -> Key {
     [&b"\x10table..."[..], &row.to_be_bytes()].concat().into()
 }
 
-fn start(engine: &Arc<MemoryEngine>, clock: &Clock, tasks: &TaskGroup) -> Arc<Node> {
+fn start(engine: &Arc<MemoryEngine>, clock: &Clock, tasks: &TaskGroup) -> Arc<Kv> {
     let config = Config { gc_ttl: TTL, gc_period: TTL / 6, ..Config::default() };
     solo::start_with_host(engine.clone(), clock.clone(), &Entropy::seeded(7), tasks.clone(), config).0
 }
@@ -25,7 +25,7 @@ fn clock() -> Clock {
     Clock::new(Arc::new(SimulatedClock::new(tokio::time::Instant::now(), 1_750_000_000_000_000_000))).unwrap()
 }
 
-async fn write(node: &Node, row: u32, value: Option<&'static str>) {
+async fn write(node: &Kv, row: u32, value: Option<&'static str>) {
     let mut txn = node.begin(TxnOptions::default());
     txn.begin_statement();
     txn.get(vec![Get { key: key(row), columns: Columns::All, lock: None }]).await.unwrap();

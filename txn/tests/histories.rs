@@ -14,7 +14,7 @@ use meridian_replication::api::NodeId;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, MemoryEngine, Span};
 use meridian_txn::api::*;
-use meridian_txn::{Config, Node, solo};
+use meridian_txn::{Config, Kv, Txn, solo};
 use parking_lot::Mutex;
 use rand::Rng as _;
 use tokio::time::Instant;
@@ -54,7 +54,7 @@ enum Step {
     Undone(usize),
 }
 
-async fn attempt(txn: &mut dyn KvTxn, steps: &[Step], id: u32, pauses: &[Duration]) -> Result<Done, KvError> {
+async fn attempt(txn: &mut Txn, steps: &[Step], id: u32, pauses: &[Duration]) -> Result<Done, KvError> {
     let mut done = Done::default();
     let mut own: BTreeMap<usize, u32> = BTreeMap::new();
     let update = Some(Locking { strength: LockStrength::Update, wait: LockWait::Block(Some(Duration::from_secs(20))) });
@@ -276,7 +276,7 @@ async fn run(seed: u64, plan: Plan) {
     }
 }
 
-async fn client_txn(kv: &Arc<Node>, id: u32, origin: Instant, rng: &mut Rng, log: &Mutex<Vec<Done>>) {
+async fn client_txn(kv: &Arc<Kv>, id: u32, origin: Instant, rng: &mut Rng, log: &Mutex<Vec<Done>>) {
     let steps: Vec<Step> = (0..rng.random_range(1..5))
         .map(|_| match rng.random_range(0..12) {
             0..=2 => Step::Read(rng.random_range(0..KEYS)),

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use meridian_clock::Timestamp;
-use meridian_clock::controls::{Mechanism, switch_off_mechanisms};
+use meridian_clock::controls::{Control, switch_off};
 use meridian_storage::key::CLUSTER_PREFIX;
 use meridian_storage::mvcc::{self, Direction, Export, Selection};
 use meridian_storage::{Key, Span};
+use meridian_txn::Txn;
 use meridian_txn::api::*;
 use meridian_txn::solo::NetworkFaults;
 use tokio::time::sleep;
@@ -25,7 +26,7 @@ fn storage() -> Span {
     Span::prefix(PREFIX.clone())
 }
 
-async fn load(txn: &mut dyn KvTxn, batches: [std::ops::Range<u8>; 2]) -> Result<(), KvError> {
+async fn load(txn: &mut Txn, batches: [std::ops::Range<u8>; 2]) -> Result<(), KvError> {
     txn.declare_new_storage(PREFIX.clone());
     txn.begin_ingest(&PREFIX).await?;
     for batch in batches {
@@ -34,7 +35,7 @@ async fn load(txn: &mut dyn KvTxn, batches: [std::ops::Range<u8>; 2]) -> Result<
     txn.finish_ingest(&PREFIX).await
 }
 
-async fn read(txn: &mut dyn KvTxn) -> Vec<(Key, Bytes)> {
+async fn read(txn: &mut Txn) -> Vec<(Key, Bytes)> {
     scan(txn, storage(), Direction::Forward, 0, None).await.unwrap()
 }
 
@@ -43,9 +44,9 @@ async fn owner_records(store: &Store) -> Vec<(Key, Bytes)> {
 }
 
 /// `holds` must be true with the mechanism, and false without it.
-pub(crate) async fn assert_needs(mechanism: Mechanism, holds: impl AsyncFn(Store) -> bool) {
+pub(crate) async fn assert_needs(mechanism: Control, holds: impl AsyncFn(Store) -> bool) {
     assert!(holds(Store::new(1, 0).await).await);
-    let _off = switch_off_mechanisms(&[mechanism]);
+    let _off = switch_off(&[mechanism]);
     assert!(!holds(Store::new(1, 0).await).await, "it holds without {mechanism}");
 }
 
@@ -66,7 +67,7 @@ async fn a_load_lays_no_intent_and_survives_repeated_requests() {
 
 #[tokio::test(start_paused = true)]
 async fn the_archive_gets_rows_that_arrive_after_it_has_passed() {
-    assert_needs(Mechanism::IngestTimestamp, async |store| {
+    assert_needs(Control::IngestTimestamp, async |store| {
         let mut txn = store.begin(2);
         sleep(Duration::from_secs(1)).await;
         let (node, archived) = (&store.nodes[0], store.nodes[0].now());
@@ -80,7 +81,7 @@ async fn the_archive_gets_rows_that_arrive_after_it_has_passed() {
 
 #[tokio::test(start_paused = true)]
 async fn only_later_statements_read_a_load() {
-    assert_needs(Mechanism::IngestedReads, async |store| {
+    assert_needs(Control::IngestedReads, async |store| {
         let mut txn = store.begin(2);
         crate::spill::get(&mut *txn, 0, None).await.unwrap();
         load(&mut *txn, [0..5, 5..9]).await.unwrap();
@@ -94,7 +95,7 @@ async fn only_later_statements_read_a_load() {
 
 #[tokio::test(start_paused = true)]
 async fn a_key_of_two_batches_fails_the_load_and_the_commit() {
-    assert_needs(Mechanism::IngestedDuplicates, async |store| {
+    assert_needs(Control::IngestedDuplicates, async |store| {
         let mut txn = store.begin(2);
         load(&mut *txn, [0..5, 4..9]).await == Err(KvError::KeyExists { key: rows(4..5).remove(0).0 }) && txn.commit().await.is_err()
     })
@@ -103,7 +104,7 @@ async fn a_key_of_two_batches_fails_the_load_and_the_commit() {
 
 #[tokio::test(start_paused = true)]
 async fn a_load_does_not_commit_once_cleanup_has_its_record() {
-    assert_needs(Mechanism::StorageOwner, async |store| {
+    assert_needs(Control::StorageOwner, async |store| {
         let mut txn = store.begin(2);
         load(&mut *txn, [0..5, 5..9]).await.unwrap();
         let ((record, _), mut cleanup) = (owner_records(&store).await.remove(0), store.begin(0));

@@ -9,7 +9,7 @@ use meridian_replication::api::NodeId;
 use meridian_storage::Key;
 use meridian_storage::memory::MemoryEngine;
 use meridian_txn::api::*;
-use meridian_txn::{Config, Node, solo};
+use meridian_txn::{Config, Kv, Txn, solo};
 use tokio::time::{Instant, timeout};
 
 const ONE: NodeId = NodeId(1);
@@ -22,7 +22,7 @@ fn key(k: &'static str) -> Key {
 }
 
 /// Three nodes; the range of "a" is led by node 1, that of "x" by node 3.
-async fn cluster() -> (Arc<solo::Cluster>, Vec<Arc<Node>>) {
+async fn cluster() -> (Arc<solo::Cluster>, Vec<Arc<Kv>>) {
     let members = (0..3)
         .map(|_| {
             let physical = Arc::new(SimulatedClock::new(Instant::now(), 1_750_000_000_000_000_000));
@@ -43,12 +43,12 @@ async fn cluster() -> (Arc<solo::Cluster>, Vec<Arc<Node>>) {
     (host, nodes)
 }
 
-async fn locked(txn: &mut Box<dyn KvTxn>, k: &'static str) -> Result<(), KvError> {
+async fn locked(txn: &mut Box<Txn>, k: &'static str) -> Result<(), KvError> {
     let lock = Locking { strength: LockStrength::Update, wait: LockWait::Block(None) };
     txn.get(vec![Get { key: key(k), lock: Some(lock), columns: Columns::All }]).await.map(|_| ())
 }
 
-async fn add_one(node: &Node) -> Result<(), KvError> {
+async fn add_one(node: &Kv) -> Result<(), KvError> {
     let mut txn = node.begin(TxnOptions::default());
     for k in ["a", "x"] {
         locked(&mut txn, k).await?;

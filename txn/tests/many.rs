@@ -8,7 +8,7 @@ use meridian_storage::memory::MemoryEngine;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
 use meridian_txn::api::*;
-use meridian_txn::{Config, Node, solo};
+use meridian_txn::{Config, Kv, Txn, solo};
 
 const UPDATE: Option<Locking> = Some(Locking { strength: LockStrength::Update, wait: LockWait::Block(None) });
 
@@ -16,7 +16,7 @@ fn key(k: &str) -> Key {
     Key::from(format!("\x10{k}"))
 }
 
-async fn store(splits: &[&str]) -> Arc<Node> {
+async fn store(splits: &[&str]) -> Arc<Kv> {
     let physical = Arc::new(SimulatedClock::new(tokio::time::Instant::now(), 1_750_000_000_000_000_000));
     let clock = Clock::new(physical).unwrap();
     let (node, _) = solo::start_with_host(Arc::new(MemoryEngine::new()), clock, &Entropy::seeded(7), TaskGroup::new(), Config::default());
@@ -27,25 +27,25 @@ async fn store(splits: &[&str]) -> Arc<Node> {
     node
 }
 
-fn begin(node: &Node) -> Box<dyn KvTxn> {
+fn begin(node: &Kv) -> Box<Txn> {
     let mut txn = node.begin(TxnOptions::default());
     txn.begin_statement();
     txn
 }
 
-async fn put(txn: &mut dyn KvTxn, k: &str, v: &str) {
+async fn put(txn: &mut Txn, k: &str, v: &str) {
     txn.put(key(k), Bytes::from(v.to_owned()), Expect::AsRead).unwrap();
     txn.begin_statement();
 }
 
-async fn get(txn: &mut dyn KvTxn, k: &str) -> Option<String> {
+async fn get(txn: &mut Txn, k: &str) -> Option<String> {
     match txn.get(vec![Get { key: key(k), columns: Columns::All, lock: None }]).await.unwrap().pop() {
         Some(Got::Value(v)) => v.map(|v| String::from_utf8(v.to_vec()).unwrap()),
         other => panic!("{other:?}"),
     }
 }
 
-async fn write(node: &Node, pairs: &[(&str, &str)]) {
+async fn write(node: &Kv, pairs: &[(&str, &str)]) {
     let mut txn = begin(node);
     for (k, v) in pairs {
         put(&mut *txn, k, v).await;
@@ -88,7 +88,7 @@ impl Program for Count {
     }
 }
 
-async fn filled(splits: &[&str]) -> Arc<Node> {
+async fn filled(splits: &[&str]) -> Arc<Kv> {
     let node = store(splits).await;
     let names: Vec<String> = (0..900).map(|i| format!("{i:03}")).collect();
     let pairs: Vec<(&str, &str)> = names.iter().map(|n| (n.as_str(), n.as_str())).collect();
@@ -297,7 +297,7 @@ async fn a_long_read_notices_what_landed_in_it() {
 }
 
 /// A write between two keys that were read conflicts only if the reads have been merged, which bounds their memory.
-async fn assert_merges(isolation: Isolation, read: impl AsyncFn(&mut dyn KvTxn)) {
+async fn assert_merges(isolation: Isolation, read: impl AsyncFn(&mut Txn)) {
     for (written, conflicts) in [("same-idx0000001", true), ("unrelated", false)] {
         let node = store(&[]).await;
         let mut txn = node.begin(TxnOptions { isolation, ..TxnOptions::default() });

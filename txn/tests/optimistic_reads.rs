@@ -9,7 +9,7 @@ use meridian_replication::api::NodeId;
 use meridian_storage::Key;
 use meridian_storage::memory::MemoryEngine;
 use meridian_txn::api::*;
-use meridian_txn::{Config, Node, solo};
+use meridian_txn::{Config, Kv, Txn, solo};
 use tokio::time::{Instant, sleep, timeout};
 
 const FOR_UPDATE: Option<Locking> = Some(Locking { strength: LockStrength::Update, wait: LockWait::Block(None) });
@@ -17,7 +17,7 @@ const FOR_UPDATE: Option<Locking> = Some(Locking { strength: LockStrength::Updat
 const A_WHILE: Duration = Duration::from_secs(2);
 
 /// Three nodes; the first leads everything.
-async fn nodes() -> Vec<Arc<Node>> {
+async fn nodes() -> Vec<Arc<Kv>> {
     let members = (0..3)
         .map(|_| {
             let physical = Arc::new(SimulatedClock::new(Instant::now(), 1_750_000_000_000_000_000));
@@ -48,7 +48,7 @@ fn key(k: &'static str) -> Key {
     Key::from_static(k.as_bytes())
 }
 
-async fn get(txn: &mut Box<dyn KvTxn>, k: &'static str, lock: Option<Locking>) -> Option<Bytes> {
+async fn get(txn: &mut Box<Txn>, k: &'static str, lock: Option<Locking>) -> Option<Bytes> {
     match txn.get(vec![Get { key: key(k), lock, columns: Columns::All }]).await.unwrap().pop() {
         Some(Got::Value(value)) => value,
         other => panic!("{other:?}"),
@@ -56,20 +56,20 @@ async fn get(txn: &mut Box<dyn KvTxn>, k: &'static str, lock: Option<Locking>) -
 }
 
 /// Reads a row for an update, and makes it longer.
-async fn lengthen(txn: &mut Box<dyn KvTxn>, k: &'static str) {
+async fn lengthen(txn: &mut Box<Txn>, k: &'static str) {
     let mut row = get(txn, k, FOR_UPDATE).await.unwrap().to_vec();
     row.push(b'1');
     txn.put(key(k), row.into(), Expect::AsRead).unwrap();
 }
 
-fn guessing(node: &Node) -> Box<dyn KvTxn> {
+fn guessing(node: &Kv) -> Box<Txn> {
     let mut txn = node.begin(TxnOptions::default());
     txn.begin_statement();
     txn.guess();
     txn
 }
 
-async fn now(node: &Node, k: &'static str) -> Bytes {
+async fn now(node: &Kv, k: &'static str) -> Bytes {
     let mut txn = node.begin(TxnOptions::default());
     get(&mut txn, k, None).await.unwrap()
 }

@@ -9,13 +9,13 @@ use meridian_clock::{Clock, Entropy, SimulatedClock, TaskGroup};
 use meridian_storage::Key;
 use meridian_storage::memory::MemoryEngine;
 use meridian_txn::api::*;
-use meridian_txn::{Config, Node, solo};
+use meridian_txn::{Config, Kv, solo};
 
 fn key(k: &str) -> Key {
     Key::from(format!("\x10{k}"))
 }
 
-async fn store(splits: &[&str]) -> (Arc<Node>, Arc<solo::Cluster>) {
+async fn store(splits: &[&str]) -> (Arc<Kv>, Arc<solo::Cluster>) {
     let physical = Arc::new(SimulatedClock::new(tokio::time::Instant::now(), 1_750_000_000_000_000_000));
     let clock = Clock::new(physical).unwrap();
     let (node, host) =
@@ -27,7 +27,7 @@ async fn store(splits: &[&str]) -> (Arc<Node>, Arc<solo::Cluster>) {
 }
 
 /// Adds one to each key; the values it saw.
-async fn add(node: &Node, keys: &[&str]) -> Result<(), KvError> {
+async fn add(node: &Kv, keys: &[&str]) -> Result<(), KvError> {
     let mut txn = node.begin(TxnOptions::default());
     txn.begin_statement();
     let lock = Some(Locking { strength: LockStrength::Update, wait: LockWait::Block(None) });
@@ -41,7 +41,7 @@ async fn add(node: &Node, keys: &[&str]) -> Result<(), KvError> {
     txn.commit().await.map(|_| ())
 }
 
-async fn value(node: &Node, k: &str) -> u64 {
+async fn value(node: &Kv, k: &str) -> u64 {
     for _ in 0..100 {
         let mut txn = node.begin(TxnOptions { read_only: true, ..TxnOptions::default() });
         txn.begin_statement();
@@ -89,7 +89,7 @@ async fn a_lost_answer_is_asked_for() {
 }
 
 /// One node that leads the only range, and a gateway without a replica.
-fn leaseholder_and_gateway() -> (Arc<solo::Cluster>, Vec<Arc<Node>>) {
+fn leaseholder_and_gateway() -> (Arc<solo::Cluster>, Vec<Arc<Kv>>) {
     let members = (0..2)
         .map(|_| {
             let physical = Arc::new(SimulatedClock::new(tokio::time::Instant::now(), 1_750_000_000_000_000_000));

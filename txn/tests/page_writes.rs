@@ -3,9 +3,10 @@
 
 use std::time::Duration;
 
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_storage::Span;
 use meridian_storage::mvcc::Direction;
+use meridian_txn::Txn;
 use meridian_txn::api::*;
 use meridian_txn::solo::NetworkFaults;
 use tokio::time::{sleep, timeout};
@@ -14,7 +15,7 @@ use crate::ingest::assert_needs;
 use crate::spill::{FOR_UPDATE, Store, get, key, update, value};
 
 /// A large transaction that has read rows 2 to 6 as a page.
-async fn with_page(store: &Store) -> Box<dyn KvTxn> {
+async fn with_page(store: &Store) -> Box<Txn> {
     let (mut txn, span) = (store.begin(2), Span::new(key(2), key(7)));
     update(&mut *txn, [0], LockStrength::Update).await;
     assert!(txn.can_write_pages(&span) && !txn.can_write_pages(&Span::new(key(0), key(7))));
@@ -24,7 +25,7 @@ async fn with_page(store: &Store) -> Box<dyn KvTxn> {
     txn
 }
 
-async fn write(txn: &mut dyn KvTxn) -> bool {
+async fn write(txn: &mut Txn) -> bool {
     txn.write_page(vec![(key(2), Some("page".into())), (key(4), None)], LockStrength::NoKeyUpdate).unwrap();
     txn.is_page_written().await.unwrap()
 }
@@ -60,7 +61,7 @@ async fn a_lock_refuses_the_page_and_its_fence_goes_with_the_transaction() {
 
 #[tokio::test(start_paused = true)]
 async fn a_newer_version_refuses_the_page_and_its_read_does_not_count() {
-    assert_needs(Mechanism::PageUnchanged, async |store| {
+    assert_needs(Control::PageUnchanged, async |store| {
         let (mut txn, mut other) = (with_page(&store).await, store.begin(0));
         other.put(key(5), "other".into(), Expect::AsRead).unwrap();
         other.commit().await.unwrap();
@@ -72,7 +73,7 @@ async fn a_newer_version_refuses_the_page_and_its_read_does_not_count() {
 
 #[tokio::test(start_paused = true)]
 async fn the_outcome_of_a_page_stays_true_whatever_the_network_does() {
-    assert_needs(Mechanism::PageFence, async |store| {
+    assert_needs(Control::PageFence, async |store| {
         let (mut is_right, late) = (true, Duration::from_secs(20));
         for _ in 0..40 {
             let mut txn = with_page(&store).await;

@@ -12,7 +12,7 @@ use meridian_storage::mvcc::{self, Direction};
 use meridian_storage::{Key, Span};
 use meridian_txn::api::*;
 use meridian_txn::solo::Fault;
-use meridian_txn::{Config, Node, solo};
+use meridian_txn::{Config, Kv, Txn, solo};
 use tokio::time::sleep;
 
 const TTL: Duration = Duration::from_secs(60);
@@ -21,7 +21,7 @@ const PERIOD: Duration = Duration::from_secs(5);
 const SYSTEM: RangeId = RangeId(1);
 
 struct Store {
-    nodes: Vec<Arc<Node>>,
+    nodes: Vec<Arc<Kv>>,
     engine: Arc<MemoryEngine>,
     cluster: Arc<solo::Cluster>,
 }
@@ -48,7 +48,7 @@ impl Store {
     }
 
     /// Writes new values for so many periods of collection, and looks at the transaction after each.
-    async fn go_on(&self, periods: usize, txn: &mut dyn KvTxn, mut look: impl FnMut(usize, Result<String, KvError>)) {
+    async fn go_on(&self, periods: usize, txn: &mut Txn, mut look: impl FnMut(usize, Result<String, KvError>)) {
         for i in 1..=periods {
             sleep(PERIOD).await;
             for k in ["a", "b"] {
@@ -81,7 +81,7 @@ fn key(k: &str) -> Key {
 }
 
 /// One row by key, then both in a scan: what is in them, which must be the same.
-async fn both(txn: &mut dyn KvTxn) -> Result<String, KvError> {
+async fn both(txn: &mut Txn) -> Result<String, KvError> {
     let got = txn.get(vec![Get { key: key("a"), columns: Columns::All, lock: None }]).await?;
     let Some(Got::Value(Some(a))) = got.into_iter().next() else { panic!("the row is gone") };
     let (span, direction, columns) = (Span::prefix(key("")), Direction::Forward, Columns::All);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_clock::controls::{Control, Mechanism, switch_off, switch_off_mechanisms};
+use meridian_clock::controls::{Control, switch_off};
 use meridian_clock::{Clock, Entropy, SimulatedClock, TaskGroup};
 use meridian_storage::Span;
 use meridian_storage::memory::MemoryEngine;
@@ -119,7 +119,7 @@ async fn read_after_a_lost_lock(by_scan: bool) -> Result<usize, KvError> {
 async fn a_statement_does_not_read_a_write_whose_lock_was_lost_beside_newer_rows() {
     for by_scan in [false, true] {
         assert!(matches!(read_after_a_lost_lock(by_scan).await, Err(KvError::Retry { cause: RetryCause::LockLost, .. })));
-        let _off = switch_off_mechanisms(&[Mechanism::OverlaidRows]);
+        let _off = switch_off(&[Control::OverlaidRows]);
         assert_eq!(read_after_a_lost_lock(by_scan).await, Ok(2));
     }
 }

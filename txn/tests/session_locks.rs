@@ -8,14 +8,14 @@ use meridian_clock::{Clock, Entropy, SimulatedClock, TaskGroup};
 use meridian_replication::api::NodeId;
 use meridian_storage::memory::MemoryEngine;
 use meridian_txn::api::*;
-use meridian_txn::{Config, Node, solo};
+use meridian_txn::{Config, Kv, SessionLocks, solo};
 
 const EXCLUSIVE: LockStrength = LockStrength::Update;
 const SHARED: LockStrength = LockStrength::Share;
 const TRY: LockWait = LockWait::NoWait;
 const WAIT: LockWait = LockWait::Block(None);
 
-fn cluster(nodes: usize) -> (Arc<solo::Cluster>, Vec<Arc<Node>>) {
+fn cluster(nodes: usize) -> (Arc<solo::Cluster>, Vec<Arc<Kv>>) {
     let members = (0..nodes)
         .map(|_| {
             let physical = Arc::new(SimulatedClock::new(tokio::time::Instant::now(), 1_750_000_000_000_000_000));
@@ -25,7 +25,7 @@ fn cluster(nodes: usize) -> (Arc<solo::Cluster>, Vec<Arc<Node>>) {
     solo::Cluster::start(Arc::new(MemoryEngine::new()), members, 3.min(nodes as u32), &Entropy::seeded(3), Config::default())
 }
 
-fn locks(node: &Node, session: i32) -> Box<dyn SessionLocks> {
+fn locks(node: &Kv, session: i32) -> SessionLocks {
     node.session_locks(SessionId(session))
 }
 

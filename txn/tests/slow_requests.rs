@@ -12,7 +12,7 @@ use meridian_storage::memory::MemoryEngine;
 use meridian_storage::mvcc::{self, AttemptId};
 use meridian_storage::{Batch, Engine, Key};
 use meridian_txn::api::*;
-use meridian_txn::{Config, Node, solo};
+use meridian_txn::{Config, Kv, Txn, solo};
 use tokio::time::{Instant, sleep};
 
 const ROWS: u32 = 400;
@@ -24,7 +24,7 @@ fn key(row: u32) -> Key {
 }
 
 /// Three nodes, of which the first leads the only range.
-fn start(engine: Arc<dyn Engine>) -> (Arc<solo::Cluster>, Vec<Arc<Node>>) {
+fn start(engine: Arc<dyn Engine>) -> (Arc<solo::Cluster>, Vec<Arc<Kv>>) {
     let mut batch = Batch::new();
     (0..ROWS).for_each(|row| mvcc::put_version(&mut batch, &key(row), Timestamp::from_raw(1), AttemptId(1), Some(b"0")));
     engine.apply(&batch).unwrap();
@@ -32,7 +32,7 @@ fn start(engine: Arc<dyn Engine>) -> (Arc<solo::Cluster>, Vec<Arc<Node>>) {
     solo::Cluster::start(engine, (0..3).map(|_| (clock(), TaskGroup::new())).collect(), 3, &Entropy::seeded(5), Config::default())
 }
 
-async fn lock(txn: &mut Box<dyn KvTxn>, row: u32) -> Result<(), KvError> {
+async fn lock(txn: &mut Box<Txn>, row: u32) -> Result<(), KvError> {
     let lock = Locking { strength: LockStrength::Update, wait: LockWait::Block(None) };
     txn.get(vec![Get { key: key(row), lock: Some(lock), columns: Columns::All }]).await.map(drop)
 }
@@ -54,8 +54,8 @@ async fn a_slow_read_gets_its_answer() {
 #[cfg(debug_assertions)]
 #[tokio::test(start_paused = true)]
 async fn without_lease_probes_a_slow_read_fails() {
-    use meridian_clock::controls::{Mechanism, switch_off_mechanisms};
-    let _off = switch_off_mechanisms(&[Mechanism::LeaseProbes]);
+    use meridian_clock::controls::{Control, switch_off};
+    let _off = switch_off(&[Control::LeaseProbes]);
     assert!(matches!(read_slowly().await, Err(KvError::Unavailable(_))));
 }
 

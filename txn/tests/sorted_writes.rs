@@ -10,7 +10,7 @@ use meridian_storage::memory::MemoryEngine;
 use meridian_storage::mvcc::{self, AttemptId};
 use meridian_storage::{Batch, Cursor, Engine, Key, Reader, Space};
 use meridian_txn::api::*;
-use meridian_txn::{Node, solo};
+use meridian_txn::{Kv, solo};
 
 const ROWS: u32 = 4000;
 
@@ -61,7 +61,7 @@ fn key(row: u32) -> Key {
 }
 
 /// Even rows exist. Of the others, every second one is deleted.
-fn start() -> (Arc<CountingEngine>, Arc<Node>) {
+fn start() -> (Arc<CountingEngine>, Arc<Kv>) {
     let (engine, mut batch) = (Arc::new(CountingEngine(MemoryEngine::new(), AtomicUsize::new(0))), Batch::new());
     for row in (0..ROWS).filter(|row| row % 4 != 3) {
         mvcc::put_version(&mut batch, &key(row), Timestamp::from_raw(1), AttemptId(1), (row % 2 == 0).then_some(&b"0"[..]));
@@ -71,7 +71,7 @@ fn start() -> (Arc<CountingEngine>, Arc<Node>) {
     (engine.clone(), solo::start(engine, clock, &Entropy::seeded(7), TaskGroup::new()))
 }
 
-async fn insert(node: &Node, rows: impl Iterator<Item = u32>) -> Result<(), KvError> {
+async fn insert(node: &Kv, rows: impl Iterator<Item = u32>) -> Result<(), KvError> {
     let mut txn = node.begin(TxnOptions::default());
     for row in rows {
         txn.put(key(row), Bytes::from_static(b"1"), Expect::Absent)?;

@@ -11,7 +11,7 @@ use meridian_storage::memory::MemoryEngine;
 use meridian_storage::mvcc::{self, Direction};
 use meridian_storage::{Key, Reader as _, Space, Span};
 use meridian_txn::api::*;
-use meridian_txn::{Config, Node, solo};
+use meridian_txn::{Config, Kv, Txn, solo};
 use rand::Rng as _;
 use tokio::time::sleep;
 
@@ -36,7 +36,7 @@ pub(crate) const FOR_UPDATE: Option<Locking> = Some(Locking { strength: LockStre
 
 pub(crate) struct Store {
     pub host: Arc<solo::Cluster>,
-    pub nodes: Vec<Arc<Node>>,
+    pub nodes: Vec<Arc<Kv>>,
     pub engine: Arc<MemoryEngine>,
 }
 
@@ -61,11 +61,11 @@ impl Store {
         store
     }
 
-    pub fn begin(&self, node: usize) -> Box<dyn KvTxn> {
+    pub fn begin(&self, node: usize) -> Box<Txn> {
         self.begin_at(node, Isolation::Serializable)
     }
 
-    fn begin_at(&self, node: usize, isolation: Isolation) -> Box<dyn KvTxn> {
+    fn begin_at(&self, node: usize, isolation: Isolation) -> Box<Txn> {
         let mut txn = self.nodes[node].begin(TxnOptions { isolation, ..TxnOptions::default() });
         txn.begin_statement();
         txn
@@ -102,12 +102,12 @@ impl Store {
     }
 }
 
-pub(crate) async fn get(txn: &mut dyn KvTxn, n: u8, lock: Option<Locking>) -> Result<Got, KvError> {
+pub(crate) async fn get(txn: &mut Txn, n: u8, lock: Option<Locking>) -> Result<Got, KvError> {
     Ok(txn.get(vec![Get { key: key(n), columns: Columns::All, lock }]).await?.remove(0))
 }
 
 pub(crate) async fn scan(
-    txn: &mut dyn KvTxn,
+    txn: &mut Txn,
     span: Span,
     direction: Direction,
     limit_rows: u64,
@@ -124,7 +124,7 @@ pub(crate) async fn scan(
 }
 
 /// Locks and writes rows, and waits until they are spilled.
-pub(crate) async fn update(txn: &mut dyn KvTxn, rows: impl IntoIterator<Item = u8>, strength: LockStrength) {
+pub(crate) async fn update(txn: &mut Txn, rows: impl IntoIterator<Item = u8>, strength: LockStrength) {
     for n in rows {
         get(txn, n, lock(strength, LockWait::Block(None))).await.unwrap();
         txn.put(key(n), "new".into(), Expect::AsRead).unwrap();
@@ -132,7 +132,7 @@ pub(crate) async fn update(txn: &mut dyn KvTxn, rows: impl IntoIterator<Item = u
     spill(txn).await;
 }
 
-async fn spill(txn: &mut dyn KvTxn) {
+async fn spill(txn: &mut Txn) {
     txn.spill().await.unwrap();
     txn.settle_laid().await.unwrap();
 }
@@ -150,7 +150,7 @@ struct Expected {
     savepoints: Vec<(Savepoint, Rows, usize)>,
 }
 
-async fn check_read(txn: &mut dyn KvTxn, expected: &Rows, lock: Option<Locking>, rng: &mut Rng) -> Result<(), KvError> {
+async fn check_read(txn: &mut Txn, expected: &Rows, lock: Option<Locking>, rng: &mut Rng) -> Result<(), KvError> {
     let (first, last) = (rng.random_range(0..KEYS), rng.random_range(0..KEYS));
     if rng.random_bool(0.5) {
         assert_eq!(get(txn, first, lock).await?, Got::Value(expected.get(&key(first)).cloned()), "key {first}");
@@ -166,7 +166,7 @@ async fn check_read(txn: &mut dyn KvTxn, expected: &Rows, lock: Option<Locking>,
     Ok(())
 }
 
-async fn random_step(txn: &mut dyn KvTxn, expected: &mut Expected, rng: &mut Rng) -> Result<(), KvError> {
+async fn random_step(txn: &mut Txn, expected: &mut Expected, rng: &mut Rng) -> Result<(), KvError> {
     match rng.random_range(0..20) {
         0..7 => {
             let (n, value) = (rng.random_range(0..KEYS), rng.random_bool(0.7).then(|| Bytes::from(rng.random::<u32>().to_string())));

@@ -10,7 +10,7 @@ use meridian_storage::memory::MemoryEngine;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
 use meridian_txn::api::*;
-use meridian_txn::{Config, Node, solo};
+use meridian_txn::{Config, Kv, solo};
 use tokio::time::{Instant, sleep};
 
 const RANGES: usize = 100;
@@ -21,7 +21,7 @@ fn key(n: usize) -> Key {
 }
 
 /// Node 1 leads all ranges. Node 2 knows only the range from which they were split.
-async fn cluster() -> (Arc<solo::Cluster>, Vec<Arc<Node>>) {
+async fn cluster() -> (Arc<solo::Cluster>, Vec<Arc<Kv>>) {
     let member = |_| (Clock::new(Arc::new(SimulatedClock::new(Instant::now(), 1_750_000_000_000_000_000))).unwrap(), TaskGroup::new());
     let (host, nodes) =
         solo::Cluster::start(Arc::new(MemoryEngine::new()), (0..2).map(member).collect(), 1, &Entropy::seeded(5), Config::default());

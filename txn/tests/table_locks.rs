@@ -3,15 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_clock::controls::{Mechanism, switch_off_mechanisms};
+use meridian_clock::controls::{Control, switch_off};
 use meridian_clock::{Clock, Entropy, SimulatedClock, TaskGroup, Timestamp};
 use meridian_storage::{Key, MemoryEngine};
 use meridian_txn::api::*;
-use meridian_txn::{Config, Node, solo};
+use meridian_txn::{Config, Kv, ObjectLocks, solo};
 use tokio::time::sleep;
 
 /// Two gateways with leases, and the clock of the first.
-async fn cluster() -> (Arc<solo::Cluster>, Vec<Arc<Node>>, Clock) {
+async fn cluster() -> (Arc<solo::Cluster>, Vec<Arc<Kv>>, Clock) {
     let origin = tokio::time::Instant::now();
     let clocks = [(); 2].map(|()| Clock::new(Arc::new(SimulatedClock::new(origin, 1_750_000_000_000_000_000))).unwrap());
     let members = clocks.iter().map(|clock| (clock.clone(), TaskGroup::new())).collect();
@@ -28,14 +28,14 @@ fn lock(table: u8, mode: LockMode) -> [ObjectLock; 1] {
     [ObjectLock { object: Key::from(vec![table]), mode }]
 }
 
-fn writer(node: &Node, tables: std::ops::Range<u8>) -> ObjectLocks {
+fn writer(node: &Kv, tables: std::ops::Range<u8>) -> ObjectLocks {
     let mut locks = node.object_locks(SessionId(1));
     tables.for_each(|table| assert!(locks.try_acquire(&lock(table, LockMode::RowExclusive)).is_some()));
     locks
 }
 
 /// Takes and releases a strong lock without waiting. Returns when conflicting locks were last released.
-async fn try_strong(node: &Node, table: u8) -> Option<Timestamp> {
+async fn try_strong(node: &Kv, table: u8) -> Option<Timestamp> {
     let mut locks = node.object_locks(SessionId(2));
     let outcome = locks.acquire(&lock(table, LockMode::Share), LockWait::NoWait, Queueing::Fair).await;
     drop(locks);
@@ -51,7 +51,7 @@ async fn a_strong_lock_meets_the_weak_locks_of_every_gateway() {
         let locks = writer(&nodes[0], 0..1);
         assert_eq!(try_strong(node, 0).await, None);
         drop(locks);
-        let (_locks, _off) = (writer(&nodes[0], 0..1), switch_off_mechanisms(&[Mechanism::FastPathLocks]));
+        let (_locks, _off) = (writer(&nodes[0], 0..1), switch_off(&[Control::FastPathLocks]));
         assert!(try_strong(node, 0).await.is_some(), "the control");
     }
 }

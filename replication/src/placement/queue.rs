@@ -21,7 +21,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::StreamExt;
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_clock::{Entropy, Rng, TaskGroup};
 use meridian_storage::key::TABLE_PREFIX;
 use meridian_storage::{Span, Version};
@@ -221,7 +221,7 @@ impl ReplicateQueue {
     fn update_wishes(&self, nodes: &[Candidate]) -> bool {
         let (mut stored, policy) = (self.stored_wishes.lock(), &self.options.policy);
         let Some(stored) = stored.as_mut() else { return false };
-        let is_raised = policy.replication_factor > 1 && self.is_at(Version::LARGE_CLUSTERS) && !Mechanism::SystemReplication.is_off();
+        let is_raised = policy.replication_factor > 1 && self.is_at(Version::LARGE_CLUSTERS) && !Control::SystemReplication.is_off();
         let voters = if is_raised { system_voters(nodes, policy, stored.most_voters) } else { 0 };
         if stored.system_voters.replace(voters) != Some(voters) {
             let wishes = Arc::new(stored.wishes.with_system_voters(voters, policy.replication_factor));

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_storage::Version;
 
 use super::records::{NodeRecord, copysets_key, decode, encode};
@@ -23,7 +23,7 @@ impl Registry {
     pub(super) async fn refresh_copysets(&self, records: &[NodeRecord]) -> Result<(), RegistryError> {
         let nodes: Vec<_> = records.iter().filter(|record| !record.removed).map(|record| (record.id, &record.locality)).collect();
         let mut current = Copysets::default();
-        if Copysets::count_for(&nodes) > 0 && self.version().allows(Version::LARGE_CLUSTERS) && !Mechanism::Copysets.is_off() {
+        if Copysets::count_for(&nodes) > 0 && self.version().allows(Version::LARGE_CLUSTERS) && !Control::Copysets.is_off() {
             let stored = self.kv()?.get(copysets_key()).await?;
             current = Copysets::new(stored.as_deref().map(decode).transpose().map_err(SystemError)?.unwrap_or_default());
             if let Some(next) = self.keeps_copysets().then(|| current.reassigned(&nodes)).filter(|next| *next != current)

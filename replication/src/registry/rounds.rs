@@ -4,7 +4,7 @@ use std::sync::Weak;
 use std::time::Duration;
 
 use meridian_clock::Rng;
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_clock::thresholds::FULL_MESH_NODES;
 use meridian_storage::Version;
 use meridian_storage::key::KEY_MIN;
@@ -136,7 +136,7 @@ impl Registry {
     fn receivers(&self, table: &mut Table, load: Load, is_first: bool) -> Vec<(NodeId, Option<Changes>)> {
         let (us, now) = (self.transport.local(), Instant::now());
         let others: Vec<NodeId> = table.members().filter(|node| *node != us).collect();
-        if others.len() < FULL_MESH_NODES.get() || !self.version().allows(Version::LARGE_CLUSTERS) || Mechanism::StatusOverlay.is_off() {
+        if others.len() < FULL_MESH_NODES.get() || !self.version().allows(Version::LARGE_CLUSTERS) || Control::StatusOverlay.is_off() {
             table.set_reachable(&Default::default(), now);
             return others.into_iter().map(|node| (node, None)).collect();
         }

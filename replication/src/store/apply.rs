@@ -10,7 +10,7 @@
 use std::sync::Arc;
 
 use meridian_clock::Timestamp;
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_storage::engine::{Batch, StorageError};
 use meridian_storage::mvcc;
 use raft::prelude::{ConfChangeV2, Entry, EntryType};
@@ -160,7 +160,7 @@ impl Replica {
     fn write_staged(&mut self, staged: &mut Staged) -> Result<(), StorageError> {
         let engine = &self.ctx.engine;
         if !staged.ingested.is_empty() {
-            if self.has_unflushed_checksum && !Mechanism::FlushBeforeIngest.is_off() {
+            if self.has_unflushed_checksum && !Control::FlushBeforeIngest.is_off() {
                 on_disk(|| engine.flush())?;
                 self.has_unflushed_checksum = false;
             }

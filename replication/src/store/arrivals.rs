@@ -26,7 +26,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_storage::engine::{Batch, Space};
 use meridian_storage::{Span, mvcc};
 use parking_lot::Mutex;
@@ -366,7 +366,7 @@ impl SnapshotReceiver {
         if incoming.versions.1 < PIECES_PER_FILE * self.0.config.snapshot_chunk_bytes as u64 {
             return Ok(());
         }
-        if !incoming.has_ingested && !Mechanism::FlushBeforeIngest.is_off() {
+        if !incoming.has_ingested && !Control::FlushBeforeIngest.is_off() {
             self.0.engine.flush().map_err(|e| e.to_string())?;
         }
         incoming.has_ingested = true;

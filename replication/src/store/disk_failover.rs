@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use tokio::time::Instant;
 
 use super::replica::Replica;
@@ -22,7 +22,7 @@ const DEFERRALS_MAX: u32 = 12;
 impl Replica {
     /// Begins an attempt to replace the leader, if it is on `node` and the range can do without that node.
     pub(super) fn depose(&mut self, node: NodeId) {
-        if self.node_of(self.raw.raft.leader_id) != Some(node) || !self.has_healthy_quorum() || controls::off(Control::DiskFailover) {
+        if self.node_of(self.raw.raft.leader_id) != Some(node) || !self.has_healthy_quorum() || Control::DiskFailover.is_off() {
             return;
         }
         self.campaign.deposing = Some((self.term(), Instant::now() + ATTEMPT_LIMIT));

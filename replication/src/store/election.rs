@@ -2,7 +2,7 @@
 //!
 //! Raft's own election timer is not used: a quiet replica has no ticks. [`Replica::tick`] counts the leader's silence instead.
 
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use raft::StateRole;
 use raft::prelude::{Message, MessageType};
 use rand::Rng as _;
@@ -273,7 +273,7 @@ impl Replica {
         let leader = self.raw.raft.leader_id;
         match event {
             // Every live voter's promise counted when the range went quiet. If they are still a quorum, it can stay quiet.
-            PeerEvent::Down if self.is_leader() => self.activity.awake || !self.has_healthy_quorum() || Mechanism::ElectionPacing.is_off(),
+            PeerEvent::Down if self.is_leader() => self.activity.awake || !self.has_healthy_quorum() || Control::ElectionPacing.is_off(),
             PeerEvent::DiskImpaired if self.is_leader() => false,
             _ if self.is_leader() => true,
             PeerEvent::Epoch | PeerEvent::Up { restarted: false } => false,

@@ -8,7 +8,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_clock::trace::{Span, SpanKind};
 use meridian_clock::{Clock, Timestamp};
 use meridian_storage::Key;
@@ -80,7 +80,7 @@ impl LeaseBasis {
     }
 
     fn promised(&self, clock: &Clock) -> Timestamp {
-        if controls::off(Control::LeasePromise) {
+        if Control::LeasePromise.is_off() {
             return clock.now().latest.plus(Duration::from_secs(1));
         }
         let end = |voters: &SmallVec<[Promiser; 8]>| {

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_storage::engine::Batch;
 use meridian_storage::{Version, grown};
 use parking_lot::Mutex;
@@ -114,7 +114,7 @@ async fn send_heartbeats(ctx: Arc<Context>, shared: Arc<Mutex<Shared>>) {
     let mut suspected = None;
     for count in 0_u64.. {
         ticks.tick().await;
-        if Mechanism::ElectionPacing.is_off() {
+        if Control::ElectionPacing.is_off() {
             ctx.processor.run(0).await;
         }
         let now = Instant::now();

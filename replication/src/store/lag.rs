@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -32,7 +32,7 @@ pub(crate) struct Lags {
 impl Lags {
     /// Work on `node` has waited for `lag`.
     pub(super) fn note(&self, node: NodeId, lag: Duration) {
-        if lag < LAG_MIN || Mechanism::ElectionPacing.is_off() {
+        if lag < LAG_MIN || Control::ElectionPacing.is_off() {
             return;
         }
         let mut by_node = self.by_node.lock();

@@ -24,7 +24,6 @@ impl Counter {
 
 /// Totals over all replicas of a store.
 #[derive(Debug, Default)]
-#[non_exhaustive]
 pub struct RaftCounters {
     /// Entries appended to the local logs.
     pub entries_appended: Counter,

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
 use tokio::time::Instant;
@@ -58,7 +58,7 @@ impl SimulatedProcessor {
     /// The limits shrink as steps get slower, so that a few hundred simulated ranges behave like many thousand real ones.
     pub(super) fn limits(&self) -> Limits {
         let slowdown = (self.step_nanos.load(Ordering::Relaxed) / STEP_NANOS).max(1) as usize;
-        let scaled = |limit: usize| if Mechanism::ElectionPacing.is_off() { usize::MAX / 8 } else { (limit / slowdown).max(2) };
+        let scaled = |limit: usize| if Control::ElectionPacing.is_off() { usize::MAX / 8 } else { (limit / slowdown).max(2) };
         Limits { round_steps: scaled(512), campaigns: scaled(128), awake: scaled(512) }
     }
 }

@@ -22,7 +22,6 @@ type Result<T> = std::result::Result<T, StorageError>;
 
 /// What a store has of one range.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct ReplayedRange {
     /// Its keys.
     pub span: Span,

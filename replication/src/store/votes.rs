@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_clock::{ClockInterval, Timestamp};
 use raft::StateRole;
 use raft::prelude::{Message, MessageType};
@@ -54,7 +54,7 @@ impl Replica {
 
     /// Whether a promise forbids this replica to vote or campaign now. `release` is a leader's word that it has given its lease up: that lifts the promise.
     pub(super) fn is_held(&self, now: ClockInterval, release: Option<Release>) -> bool {
-        if controls::off(Control::VotePromise) {
+        if Control::VotePromise.is_off() {
             return false;
         }
         if let Some(release) = release {
@@ -97,7 +97,7 @@ impl Replica {
         // leader when it campaigns; a replica that cannot run would stick to it for ever.
         let leader = self.node_of(self.raw.raft.leader_id);
         let is_gone = leader.is_none_or(|l| l != self.ctx.node && !self.ctx.peers.peer(l).live());
-        if is_gone || self.is_deposing(self.term()) || !self.raw.raft.promotable() || controls::off(Control::VotePromise) {
+        if is_gone || self.is_deposing(self.term()) || !self.raw.raft.promotable() || Control::VotePromise.is_off() {
             self.raw.raft.election_elapsed = self.raw.raft.election_timeout();
         }
         // Another replica is campaigning. Wait: two candidates at once split the vote.
@@ -159,7 +159,7 @@ impl Replica {
 
     /// The right half of a split starts bound as the left half is. Any release by the left half's leader lifts that, whatever the term of the promise.
     pub(crate) fn inherit(&mut self, bound: Option<Bound>, hold_until: Timestamp) {
-        let (bound, hold_until) = if controls::off(Control::SplitBinding) { (None, Timestamp::ZERO) } else { (bound, hold_until) };
+        let (bound, hold_until) = if Control::SplitBinding.is_off() { (None, Timestamp::ZERO) } else { (bound, hold_until) };
         self.binding.bound = bound.map(|b| Bound { term: 0, ..b });
         self.binding.hold_until = hold_until;
         self.campaign.patience = self.full_patience();

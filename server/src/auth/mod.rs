@@ -248,16 +248,6 @@ impl LoginPolicy {
             Vec::new()
         })
     }
-
-    /// The former name of [`Self::required_auth`].
-    #[deprecated(note = "renamed to `required_auth`")]
-    pub fn entrance(
-        &self,
-        attempt: &LoginAttempt<'_>,
-        certificate: Option<&Result<Certificate, String>>,
-    ) -> Result<RequiredAuth, SqlError> {
-        self.required_auth(attempt, certificate)
-    }
 }
 
 /// All that a file says, unless something in it is wrong.
@@ -312,18 +302,6 @@ fn lines_now<T, Row>(
             .collect(),
     }
 }
-
-/// The former name of [`LoginPolicy`].
-#[deprecated(note = "renamed to `LoginPolicy`")]
-pub type Door = LoginPolicy;
-
-/// The former name of [`RequiredAuth`]. A type alias would not allow `use Entrance::*`.
-#[doc(hidden)]
-pub use RequiredAuth as Entrance;
-
-/// The former name of [`LoginThrottle`].
-#[deprecated(note = "renamed to `LoginThrottle`")]
-pub type Patience = LoginThrottle;
 
 #[cfg(test)]
 mod tests {

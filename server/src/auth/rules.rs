@@ -331,10 +331,6 @@ fn is_within(address: IpAddr, base: IpAddr, mask: IpAddr) -> bool {
     }
 }
 
-/// The former name of [`LoginAttempt`].
-#[deprecated(note = "renamed to `LoginAttempt`")]
-pub type Visitor<'a> = LoginAttempt<'a>;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -9,7 +9,7 @@ use meridian_clock::Timestamp;
 use meridian_sql::error::{Result, SqlError};
 use meridian_storage::Span;
 use meridian_storage::mvcc::{Export, ExportPage, Selection};
-use meridian_txn::api::Kv;
+use meridian_txn::Kv;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
@@ -38,7 +38,7 @@ pub(super) struct CopyTask {
 
 impl CopyTask {
     /// Returns the spans that this node leads, and the first error.
-    pub async fn run(&self, kv: &Arc<dyn Kv>, chunks: &ChunkWriter<'_>) -> (SpanSet, Option<SqlError>) {
+    pub async fn run(&self, kv: &Arc<Kv>, chunks: &ChunkWriter<'_>) -> (SpanSet, Option<SqlError>) {
         let (copier, at) = (Copier::new(kv, chunks, Some(self.time_limit)), self.layer.to.timestamp());
         let (lister, changes) = (kv.clone(), self.after.map(|after| (after.timestamp(), at)));
         let mut ranges = match in_task(async move { Ok(lister.led_spans(changes).await?) }).await {
@@ -65,7 +65,7 @@ pub(super) fn export(span: Span, after: Option<Millis>, at: Timestamp) -> Export
 }
 
 pub(super) struct Copier<'a> {
-    kv: &'a Arc<dyn Kv>,
+    kv: &'a Arc<Kv>,
     chunks: &'a ChunkWriter<'a>,
     /// When it stops reading, and when it stops writing.
     deadlines: Option<(Instant, Instant)>,
@@ -74,7 +74,7 @@ pub(super) struct Copier<'a> {
 
 impl<'a> Copier<'a> {
     /// With a time limit it copies as much as it can, and [`ChunkWriter::spans`] tells how much. Without one, it ends at the first error.
-    pub fn new(kv: &'a Arc<dyn Kv>, chunks: &'a ChunkWriter<'a>, time_limit: Option<Duration>) -> Self {
+    pub fn new(kv: &'a Arc<Kv>, chunks: &'a ChunkWriter<'a>, time_limit: Option<Duration>) -> Self {
         let deadlines = time_limit.map(|limit| (Instant::now() + limit, Instant::now() + 2 * limit));
         Copier { kv, chunks, deadlines, long_spans: Semaphore::new(PARALLEL_SPANS) }
     }

@@ -9,7 +9,8 @@ use meridian_sql::catalog::backup::counter_spans;
 use meridian_sql::error::{Result, SqlState};
 use meridian_sql_jobs::Run;
 use meridian_storage::mvcc::{Export, Selection};
-use meridian_txn::api::{Kv, KvError, KvTxn, TxnOptions};
+use meridian_txn::api::{KvError, TxnOptions};
+use meridian_txn::{Kv, Txn};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -26,12 +27,12 @@ use super::timeline::{self, Timeline};
 use super::{compute, file, with_retries};
 
 /// Keeps garbage collection below `at` until it is dropped.
-pub(super) fn protect(kv: &dyn Kv, at: Millis) -> Box<dyn KvTxn> {
+pub(super) fn protect(kv: &Kv, at: Millis) -> Box<Txn> {
     kv.begin(TxnOptions { read_only: true, as_of: Some(at.timestamp()), ..TxnOptions::default() })
 }
 
 /// Whether all versions from `at` on are still stored.
-pub(super) async fn is_kept(kv: &dyn Kv, at: Millis) -> Result<bool> {
+pub(super) async fn is_kept(kv: &Kv, at: Millis) -> Result<bool> {
     let [small, _] = counter_spans();
     let export = Export::new(small, at.timestamp(), Selection::Rows);
     match with_retries(|| kv.export(&export)).await {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt};
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_replication::store::CLOSED_LAG;
 use meridian_sql::error::{Result, SqlError, SqlState};
 use meridian_storage::Span;
@@ -121,7 +121,7 @@ impl Increments<'_> {
         let fetched = writer.fetch(&moved.union(&round.failed), Some(POLL_TIME_LIMIT)).await;
         let flushed = timeout(2 * POLL_TIME_LIMIT, writer.chunks.flush(|region, _| region.is_some())).await.unwrap_or(Ok(()));
         writer.fetch(&writer.remaining(&SpanSet::metadata()), None).await?;
-        let mut missing = if Mechanism::LayerCoverage.is_off() { SpanSet::default() } else { writer.remaining(&all) };
+        let mut missing = if Control::LayerCoverage.is_off() { SpanSet::default() } else { writer.remaining(&all) };
         self.tenure.lock().unreachable = writer.destinations.widen(&round.unled.intersection(&missing));
         if !missing.is_empty() {
             let dropped = residency::dropped_spans(cluster, to.timestamp()).await?.into_iter().filter(|(_, at)| *at <= after.timestamp());

@@ -54,7 +54,7 @@ impl Key {
     }
 
     pub fn to_text(&self) -> String {
-        self.0.iter().map(|byte| format!("{byte:02x}")).collect()
+        hex::encode(self.0)
     }
 
     pub fn id(&self) -> KeyId {

@@ -61,7 +61,8 @@ use meridian_clock::{Entropy, Rng, TaskGroup, heavy};
 use meridian_replication::api::{Locality, SystemError};
 use meridian_sql::error::{Result, SqlError, SqlState};
 use meridian_sql::session::Database;
-use meridian_txn::api::{Kv, KvError};
+use meridian_txn::Kv;
+use meridian_txn::api::KvError;
 use parking_lot::Mutex;
 use rand::Rng as _;
 use tokio::task::JoinError;
@@ -105,7 +106,7 @@ impl Cluster {
         }
     }
 
-    fn kv(&self) -> &Arc<dyn Kv> {
+    fn kv(&self) -> &Arc<Kv> {
         self.database.kv()
     }
 }

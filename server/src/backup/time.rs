@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use meridian_clock::Timestamp;
-use meridian_txn::api::Kv;
+use meridian_txn::Kv;
 use serde::{Deserialize, Serialize};
 
 const NANOS_PER_MILLI: u64 = 1_000_000;
@@ -20,7 +20,7 @@ impl Millis {
     }
 
     /// An instant above every commit that has been answered. Waits until it can be read.
-    pub async fn present(kv: &dyn Kv) -> Self {
+    pub async fn present(kv: &Kv) -> Self {
         let next = Millis(Millis::before(kv.now()).0 + 1);
         while kv.now() < next.timestamp() {
             tokio::time::sleep(Duration::from_millis(1)).await;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::CommandFactory;
 use clap::error::ErrorKind;
 
-use super::commands::CommandLine;
+use super::CommandLine;
 
 /// Words that may stand before a command in a shell.
 const BEFORE: [&str; 9] = ["do", "then", "else", "if", "until", "while", "!", "sudo", "exec"];

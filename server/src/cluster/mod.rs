@@ -8,7 +8,6 @@ mod partition;
 mod process;
 mod sample;
 mod state;
-pub(crate) mod task;
 mod tour;
 mod wait;
 
@@ -98,6 +97,18 @@ pub enum ClusterCommand {
     },
     /// Kills a node and deletes its data. After `restart`, it joins as a new node.
     Wipe(NodeArg),
+    /// Disconnects some nodes from all others. Clients still reach every node.
+    Partition {
+        /// The nodes on one side of the partition, by number or by region.
+        #[arg(required = true, value_name = "NODE|REGION")]
+        side: Vec<String>,
+        #[command(flatten)]
+        at: ClusterDir,
+    },
+    /// Ends a network partition.
+    Heal(ClusterDir),
+    /// Queries the sample data from each region and prints the latencies. Then kills a node and restarts it.
+    Tour(ClusterDir),
 }
 
 /// Where the cluster lives.
@@ -194,6 +205,9 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
             let data = state.node(arg.node)?.data_dir.clone();
             std::fs::remove_dir_all(&data).with_context(|| format!("removing {}", data.display()))
         }
+        ClusterCommand::Partition { side, at } => partition::partition(&ClusterState::load(&at.dir)?, &side).await,
+        ClusterCommand::Heal(at) => partition::heal(&ClusterState::load(&at.dir)?).await,
+        ClusterCommand::Tour(at) => tour::run(&ClusterState::load(&at.dir)?).await,
     }
 }
 

@@ -63,6 +63,10 @@ pub(super) async fn run(status: Arc<dyn NodeStatus>, clock: Clock, record: impl 
 
 impl Reading {
     fn value(&self, name: &str) -> Option<u64> {
+        self.exact(name).map(|value| value as u64)
+    }
+
+    fn exact(&self, name: &str) -> Option<f64> {
         self.metrics.iter().find(|metric| metric.name.strip_prefix("meridian_") == Some(name)).map(|metric| metric.value)
     }
 
@@ -79,7 +83,7 @@ impl Reading {
             waiting_for_memory: value("sql_memory_waiting"),
             waiting_for_audit_log: value("audit_waiting"),
             disk_free_bytes: self.value("storage_free_bytes"),
-            clock_error_micros: value("clock_error_micros"),
+            clock_error_micros: self.exact("clock_error_seconds").map_or(0, |seconds| (seconds * 1e6).round() as u64),
             certificate_expiry_seconds: self.value("certificate_expiry_seconds"),
             backup_archive_age_seconds: self.value("backup_archive_age_seconds"),
             ranges_leaderless: value("ranges_leaderless").min(previous.and_then(|before| before.value("ranges_leaderless")).unwrap_or(0)),

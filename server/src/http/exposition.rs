@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use prometheus::proto::{self, MetricFamily, MetricType};
 
 use super::process;
-use super::renamed::{self, DeprecatedNames};
 use super::{HistogramMetric, Metric};
 
 /// Metric families by name.
@@ -64,18 +63,10 @@ impl Families {
 }
 
 /// The page: the node's metrics, and the standard ones of the process.
-pub(super) fn encode(metrics: &[Metric], histograms: &[HistogramMetric], deprecated: DeprecatedNames) -> prometheus::Result<String> {
+pub(super) fn encode(metrics: &[Metric], histograms: &[HistogramMetric]) -> prometheus::Result<String> {
     let mut families = Families::default();
     for metric in metrics {
-        let Some(renamed) = renamed::find(&metric.name) else {
-            families.add(&metric.name, metric.help, metric.counter, metric.label, metric.value as f64);
-            continue;
-        };
-        families.add(&renamed.name, metric.help, renamed.counter, metric.label, metric.value as f64 / renamed.divisor);
-        if deprecated == DeprecatedNames::Include {
-            let help = format!("{} Deprecated: use {}.", metric.help, renamed.name);
-            families.add(&metric.name, &help, metric.counter, metric.label, metric.value as f64);
-        }
+        families.add(&metric.name, metric.help, metric.counter, metric.label, metric.value);
     }
     for histogram in histograms {
         families.add_histogram(histogram);
@@ -93,7 +84,7 @@ mod tests {
         let by_cause = |cause, value| Metric::labelled("sql_retries_by_cause_total", "Retries.", ("cause", cause), value);
         let counter = Metric::counter("sql_statements_total", "Statements.", 3);
         let metrics = [by_cause("pushed", 1), counter, Metric::gauge("ranges", "Ranges\\\n.", 2), by_cause("a\"b", 0)];
-        let text = encode(&metrics, &[], DeprecatedNames::Include).unwrap();
+        let text = encode(&metrics, &[]).unwrap();
         let family = "meridian_sql_retries_by_cause_total";
         assert!(text.contains(&format!("{family} counter\n{family}{{cause=\"pushed\"}} 1\n{family}{{cause=\"a\\\"b\"}} 0\n")), "{text}");
         assert!(text.contains("# TYPE meridian_sql_statements_total counter\nmeridian_sql_statements_total 3\n"), "{text}");
@@ -104,17 +95,12 @@ mod tests {
     fn a_histogram_ends_with_an_infinite_bucket() {
         let histogram = HistogramMetric { name: "h".into(), help: "H.", buckets: vec![(0.00005, 1), (1.0, 2)], sum: 7.5, count: 3 };
         let expected = "h_bucket{le=\"0.00005\"} 1\nh_bucket{le=\"1\"} 2\nh_bucket{le=\"+Inf\"} 3\nh_sum 7.5\nh_count 3\n";
-        assert!(encode(&[], &[histogram], DeprecatedNames::Include).unwrap().contains(&format!("# TYPE h histogram\n{expected}")));
+        assert!(encode(&[], &[histogram]).unwrap().contains(&format!("# TYPE h histogram\n{expected}")));
     }
 
     #[test]
-    fn a_renamed_metric_has_both_names() {
-        let metrics = [Metric::gauge("storage_write_stall_micros", "Stalls.", 1_500_000)];
-        let new = "meridian_storage_write_stall_seconds_total counter\nmeridian_storage_write_stall_seconds_total 1.5\n";
-        let old = "meridian_storage_write_stall_micros gauge\nmeridian_storage_write_stall_micros 1500000\n";
-        let (both, only_new) =
-            (encode(&metrics, &[], DeprecatedNames::Include).unwrap(), encode(&metrics, &[], DeprecatedNames::Omit).unwrap());
-        assert!(both.contains(new) && both.contains(old), "{both}");
-        assert!(only_new.contains(new) && !only_new.contains("micros"), "{only_new}");
+    fn a_duration_is_in_seconds() {
+        let metrics = [Metric::seconds("stall_seconds_total", "Stalls.", std::time::Duration::from_millis(1500))];
+        assert!(encode(&metrics, &[]).unwrap().contains("meridian_stall_seconds_total counter\nmeridian_stall_seconds_total 1.5\n"));
     }
 }

@@ -5,7 +5,7 @@
 //! * `/debug/check-replicas`: compares the replicas of every range whose lease this node holds, byte for byte at one log entry, and answers
 //!   with a line of JSON a range and one with the totals: `200` if all agree, `409` if any differs or could not be compared.
 //! * `/debug/…` of `crate::faults`: in builds with debug assertions only.
-//! * `/metrics`: Prometheus text format, made fresh at each request from the counters of every layer. `?deprecated=false` omits old names.
+//! * `/metrics`: Prometheus text format, made fresh at each request from the counters of every layer.
 //!
 //! On a node with certificates the port speaks TLS too (`port`), and what is under `/debug` is for administrators (`login`); health and metrics are for everybody, unless a
 //! flag closes them as well.
@@ -14,7 +14,6 @@ mod exposition;
 pub mod login;
 pub mod port;
 mod process;
-mod renamed;
 
 use std::sync::Arc;
 
@@ -31,7 +30,6 @@ use login::Judge;
 use meridian_replication::api::{NodeId, RangeId};
 use meridian_replication::consistency::ChecksumReport;
 use port::{Caller, Port};
-use renamed::DeprecatedNames;
 use tokio::sync::watch;
 
 /// What the HTTP port asks of the node.
@@ -41,9 +39,7 @@ pub trait NodeStatus: Send + Sync + 'static {
     /// All figures: name, help, kind, and samples with their labels.
     fn metrics(&self) -> Vec<Metric>;
     /// The distributions of latencies since the process started.
-    fn histograms(&self) -> Vec<HistogramMetric> {
-        Vec::new()
-    }
+    fn histograms(&self) -> Vec<HistogramMetric>;
     /// Compares the replicas of the ranges whose lease this node holds; `None` while the node is starting.
     fn check_replicas(&self) -> BoxFuture<'_, Option<ReplicaCheck>>;
     /// Carries out a fault of [`crate::faults`].
@@ -98,13 +94,13 @@ pub struct Metric {
     /// What tells this sample from others of the family.
     pub label: Option<(&'static str, &'static str)>,
     /// The value.
-    pub value: u64,
+    pub value: f64,
 }
 
 impl Metric {
     /// A figure that only grows.
     pub fn counter(name: &str, help: &'static str, value: u64) -> Self {
-        Metric { name: format!("meridian_{name}"), help, counter: true, label: None, value }
+        Metric { name: format!("meridian_{name}"), help, counter: true, label: None, value: value as f64 }
     }
     /// One sample of a family of counters.
     pub fn labelled(name: &str, help: &'static str, label: (&'static str, &'static str), value: u64) -> Self {
@@ -112,7 +108,11 @@ impl Metric {
     }
     /// A figure that goes up and down.
     pub fn gauge(name: &str, help: &'static str, value: u64) -> Self {
-        Metric { name: format!("meridian_{name}"), help, counter: false, label: None, value }
+        Metric { name: format!("meridian_{name}"), help, counter: false, label: None, value: value as f64 }
+    }
+    /// A duration in seconds. It is a counter if its name ends in `_total`.
+    pub fn seconds(name: &str, help: &'static str, value: std::time::Duration) -> Self {
+        Metric { counter: name.ends_with("_total"), value: value.as_secs_f64(), ..Metric::gauge(name, help, 0) }
     }
 }
 
@@ -141,13 +141,8 @@ pub enum Open {
     Nothing(Arc<dyn Judge>),
 }
 
-/// Serves until `stop` turns true.
-pub async fn serve(port: Port, node: Arc<dyn NodeStatus>, open: Open, stop: watch::Receiver<bool>) -> std::io::Result<()> {
-    serve_with(port, node, open, Router::new(), stop).await
-}
-
-/// Like [`serve`], with further routes that do their own authentication.
-pub(crate) async fn serve_with(
+/// Serves until `stop` turns true. The routes of `more` do their own authentication.
+pub(crate) async fn serve(
     port: Port,
     node: Arc<dyn NodeStatus>,
     open: Open,
@@ -200,12 +195,8 @@ async fn fault(State(node): State<Arc<dyn NodeStatus>>, uri: axum::http::Uri) ->
     }
 }
 
-async fn metrics(State(node): State<Arc<dyn NodeStatus>>, uri: axum::http::Uri) -> Response {
-    let deprecated = match DeprecatedNames::from_query(uri.query().unwrap_or_default()) {
-        Ok(deprecated) => deprecated,
-        Err(reason) => return (StatusCode::BAD_REQUEST, reason).into_response(),
-    };
-    match exposition::encode(&node.metrics(), &node.histograms(), deprecated) {
+async fn metrics(State(node): State<Arc<dyn NodeStatus>>) -> Response {
+    match exposition::encode(&node.metrics(), &node.histograms()) {
         Ok(text) => ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text).into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")).into_response(),
     }

@@ -12,13 +12,9 @@ use super::state::State;
 /// Statements that a report names at most.
 const NAMED_MAX: usize = 50;
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 /// A short hash.
 pub(super) fn digest(text: &str) -> String {
-    hex(&Sha256::digest(text)[..8])
+    hex::encode(&Sha256::digest(text)[..8])
 }
 
 fn hash(statement: &str) -> String {
@@ -30,7 +26,7 @@ pub(super) fn hashes(statements: &[String]) -> BTreeSet<String> {
 }
 
 pub(super) fn checksum(statements: &[String]) -> String {
-    hex(&statements.iter().fold(Sha256::new(), |hash, statement| hash.chain_update(without_comments(statement))).finalize())
+    hex::encode(&statements.iter().fold(Sha256::new(), |hash, statement| hash.chain_update(without_comments(statement))).finalize())
 }
 
 impl Migration {

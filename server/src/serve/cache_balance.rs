@@ -44,7 +44,7 @@ fn winner(blocks: Demand, rows: Demand) -> Option<Winner> {
 }
 
 /// Runs for ever. `cache_bytes`: the whole cache.
-pub(super) async fn run(blocks: BlockCache, kv: Arc<meridian_txn::Node>, cache_bytes: usize) {
+pub(super) async fn run(blocks: BlockCache, kv: Arc<meridian_txn::Kv>, cache_bytes: usize) {
     let (mut blocks_before, mut rows_before) = (blocks.usage(), kv.row_cache_usage());
     let (least, step, heap_limit) = (blocks.capacity(), cache_bytes / STEP_DIVISOR, heap::limit());
     let shared = least + rows_before.capacity;

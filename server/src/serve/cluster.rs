@@ -117,7 +117,7 @@ pub(super) fn placement(options: &ServeOptions) -> QueueOptions {
 }
 
 /// How ranges split, merge and move.
-pub(super) fn store(options: &ServeOptions, snapshot_rate_mib: u64, memtable_bytes: usize) -> StoreConfig {
+pub(super) fn store(options: &ServeOptions, memtable_bytes: usize) -> StoreConfig {
     let store = &options.node.store;
     let defaults = StoreConfig::default();
     let most = options.member.as_ref().map_or(0, |member| member.cluster.range_max_requests);
@@ -126,7 +126,7 @@ pub(super) fn store(options: &ServeOptions, snapshot_rate_mib: u64, memtable_byt
         range_max_bytes: store.range_max_mib << 20,
         // Larger memtables help only if the log does not flush them early. A range's log should stay well below the size of its snapshot.
         flush_log_bytes: (memtable_bytes as u64 / 3).min((store.range_max_mib << 20) / 4).max(defaults.flush_log_bytes),
-        snapshot_bytes_per_second: snapshot_rate_mib << 20,
+        snapshot_bytes_per_second: options.member.as_ref().map_or(super::SNAPSHOT_RATE_MIB, |member| member.snapshot_rate_mib) << 20,
         merge_after: store.range_merge_after,
         merge_requests: if most == 0 { defaults.merge_requests } else { most / MERGE_REQUESTS_PART },
         ..defaults

@@ -27,7 +27,6 @@ mod greeting;
 mod huge_pages;
 mod memory;
 mod metrics;
-pub(crate) mod options;
 mod pages;
 pub(crate) mod partition;
 pub(crate) mod retention;
@@ -55,14 +54,15 @@ pub use self::clients::ClientFlags;
 pub use self::cluster::{ClusterFlags, UpgradeFlags};
 use self::memory::MemoryPlan;
 pub use self::memory::resident_bytes;
-use self::options::{NodeOptions, PeerOptions};
 use self::pages::Administrators;
 use self::security::Security;
 pub use self::security::{SecurityFlags, tls_paths};
 use self::status::Status;
 pub use self::store::StoreFlags;
 pub use self::time::ClockFlags;
+use crate::backup::flags::BackupFlags;
 use crate::backup::service::BackupService;
+use crate::encryption::EncryptionFlags;
 use crate::http::{self, Open};
 use crate::limits::FileBudget;
 use crate::node::{Foundation, Node};
@@ -73,9 +73,12 @@ const LEASE_LIMIT: Duration = Duration::from_secs(5);
 /// How often readiness is probed.
 const PROBE_INTERVAL: Duration = Duration::from_millis(200);
 
+/// The default of `--snapshot-rate-mib`.
+const SNAPSHOT_RATE_MIB: u64 = 32;
+
 /// Flags of every node.
 #[derive(Clone, Debug, clap::Args)]
-pub struct NodeFlags {
+pub(crate) struct NodeFlags {
     /// Address for HTTP: the console, health checks and metrics.
     #[arg(long, default_value = "127.0.0.1:8080", help_heading = "Addresses")]
     pub http: String,
@@ -95,20 +98,30 @@ pub struct NodeFlags {
     #[cfg(debug_assertions)]
     #[command(flatten, next_help_heading = "Clock")]
     pub skew: time::SkewFlags,
+    #[command(flatten, next_help_heading = "Encryption at rest")]
+    pub encryption: EncryptionFlags,
+    #[command(flatten, next_help_heading = "Backups")]
+    pub backups: BackupFlags,
 }
 
 /// Flags of a node that has peers.
 #[derive(Clone, Debug, clap::Args)]
-pub struct MemberFlags {
+pub(crate) struct MemberFlags {
     #[command(flatten, next_help_heading = "Cluster")]
     pub cluster: ClusterFlags,
     #[command(flatten, next_help_heading = "Clock")]
     pub clock: ClockFlags,
+    /// Highest rate at which this node sends one range to another node, in MiB of rows a second.
+    #[arg(long, value_name = "MIB", default_value_t = SNAPSHOT_RATE_MIB, value_parser = clap::value_parser!(u64).range(1..=1 << 20), help_heading = "Cluster")]
+    pub snapshot_rate_mib: u64,
+    /// File through which `meridian cluster partition` disconnects this node from others.
+    #[arg(long = partition::FLAG, value_name = "FILE", help_heading = "Testing on one machine")]
+    pub partition_file: Option<std::path::PathBuf>,
 }
 
 /// What a node is started with.
 #[derive(Clone, Debug)]
-pub struct ServeOptions {
+pub(crate) struct ServeOptions {
     /// The flags that every node has.
     pub node: NodeFlags,
     /// `None`: a single node that talks to nobody.
@@ -116,19 +129,10 @@ pub struct ServeOptions {
 }
 
 /// Runs a node until it is told to stop.
-pub async fn run(options: ServeOptions) -> Result<()> {
-    run_with(options.node.into(), options.member.map(PeerOptions::from)).await
-}
-
-/// Like [`run`], with all flags. `peers` is `None` for a single node.
-pub(crate) async fn run_with(node: NodeOptions, peers: Option<PeerOptions>) -> Result<()> {
-    let NodeOptions { flags, encryption, backups } = node;
-    let snapshot_rate_mib = peers.as_ref().map_or(options::SNAPSHOT_RATE_MIB, |peers| peers.snapshot_rate_mib);
-    let (member, partition_file) = peers.map_or((None, None), |peers| (Some(peers.flags), peers.partition_file));
-    let options = ServeOptions { node: flags, member };
+pub(crate) async fn run(options: ServeOptions) -> Result<()> {
     let flags = &options.node;
     security::check(&flags.security)?;
-    let backups = backups.checked()?;
+    let backups = flags.backups.clone().checked()?;
     crate::permissions::create_files_for_owner_only();
     // From here on it ends nobody.
     let hangup = signal(SignalKind::hangup())?;
@@ -145,15 +149,15 @@ pub(crate) async fn run_with(node: NodeOptions, peers: Option<PeerOptions>) -> R
     let has_peers = options.member.as_ref().is_some_and(|member| !member.cluster.others().is_empty());
     let memory = MemoryPlan::apply(&flags.store)?;
     let keys_hangup = signal(SignalKind::hangup())?;
-    let keys = encryption.load().await?;
+    let keys = flags.encryption.load().await?;
     let (engine, block_cache) = store::open(&flags.store, &memory, &keys, files.store, has_peers)?;
     let is_encrypted = keys.current().is_some();
     if is_encrypted {
-        tasks.spawn(encryption.follow(keys, keys_hangup));
+        tasks.spawn(flags.encryption.clone().follow(keys, keys_hangup));
     }
     let clock = time::start(source, single, &*engine)?;
     let transport = cluster::open_transport(&options, &clock, &entropy, &tasks).await?;
-    if let Some(file) = partition_file {
+    if let Some(file) = options.member.as_ref().and_then(|member| member.partition_file.clone()) {
         tasks.spawn(partition::follow(file, transport.clone()));
     }
     let sql = TcpListener::bind(&flags.clients.listen).await.with_context(|| format!("listening for SQL on {}", flags.clients.listen))?;
@@ -180,7 +184,7 @@ pub(crate) async fn run_with(node: NodeOptions, peers: Option<PeerOptions>) -> R
     };
     let console = console::open(&options, administrators());
     let web = http::port::Port::new(web, security.keys.clone())?;
-    let web_server = tokio::spawn(http::serve_with(web, status.clone(), open, console.router(), stopping));
+    let web_server = tokio::spawn(http::serve(web, status.clone(), open, console.router(), stopping));
     tasks.spawn(security.clone().follow(transport.clone(), hangup));
 
     // Before it knows its cluster, a restarted node only makes sure that it is the right one.
@@ -209,7 +213,7 @@ pub(crate) async fn run_with(node: NodeOptions, peers: Option<PeerOptions>) -> R
         found: single,
         spill_dir,
         registry: cluster::registry_options(&options),
-        store: cluster::store(&options, snapshot_rate_mib, status.memory.memtables),
+        store: cluster::store(&options, status.memory.memtables),
         placement: cluster::placement(&options),
         txn: store::txn_config(&flags.store, &status.memory, collected_below),
     };

@@ -156,13 +156,23 @@ fn transactions(node: &Node) -> Vec<Metric> {
     metrics.push(Metric::counter("txn_trips_between_regions_total", "Those of them that went to another region.", far));
     let (replies, reply_micros) = node.kv.reply_waits();
     metrics.push(Metric::counter("txn_reply_waits_total", "Answers held back for the clock by the reply rule.", replies));
-    metrics.push(Metric::counter("txn_reply_wait_microseconds_total", "Time that the reply rule held answers back.", reply_micros));
+    metrics.push(Metric::seconds(
+        "txn_reply_wait_seconds_total",
+        "Time that the reply rule held answers back.",
+        std::time::Duration::from_micros(reply_micros),
+    ));
     let (validations, validation_micros) = node.kv.validations();
     let help = "Times that the reads of a transaction were validated at a later timestamp.";
     metrics.push(Metric::counter("txn_validations_total", help, validations));
-    metrics.push(Metric::counter("txn_validation_microseconds_total", "Time that validating reads took.", validation_micros));
+    metrics.push(Metric::seconds(
+        "txn_validation_seconds_total",
+        "Time that validating reads took.",
+        std::time::Duration::from_micros(validation_micros),
+    ));
     let help = "Commits that ended with an unknown outcome (40003), the node's own among them.";
     metrics.push(Metric::counter("txn_unknown_commits_total", help, node.kv.unknown_commits()));
+    let help = "Leases that this node has taken without a handover. The row locks of their ranges were lost.";
+    metrics.push(Metric::counter("leases_failovers_total", help, node.kv.lease_failovers()));
     let age = "Age of the oldest snapshot for which this node holds back the collection of old versions; 0: it does not.";
     metrics.push(Metric::gauge("txn_protected_age_seconds", age, node.kv.protected_age().as_secs()));
     let rows = "Memory that rows kept by leaseholders of this node take.";

@@ -236,6 +236,9 @@ pub(super) fn metrics(engine: &dyn Engine) -> Vec<Metric> {
     let figures = engine.counters().into_iter();
     let metric = |(name, value): (&str, u64)| {
         let (full_name, help) = (format!("storage_{name}"), super::metrics::storage_help(name));
+        if let Some(stem) = full_name.strip_suffix("_micros_total") {
+            return Metric::seconds(&format!("{stem}_seconds_total"), help, std::time::Duration::from_micros(value));
+        }
         if name.ends_with("_total") { Metric::counter(&full_name, help, value) } else { Metric::gauge(&full_name, help, value) }
     };
     figures.map(metric).collect()

@@ -127,12 +127,15 @@ pub(super) async fn watch(clock: &Clock) -> String {
 /// Figures of the clock.
 pub(super) fn metrics(node: &Node) -> Vec<Metric> {
     let clock = node.store.clock();
-    let micros = |of: Duration| u64::try_from(of.as_micros()).unwrap_or(u64::MAX);
     let host = clock.wall();
     let own = clock.at_wall(host);
     vec![
-        Metric::gauge("clock_error_micros", "The present bound on the error of this node's clock.", clock.error_nanos() / 1_000),
-        Metric::gauge("clock_ahead_micros", "By how much the database's time is ahead of the host's clock.", micros(own.since(host))),
-        Metric::gauge("clock_behind_micros", "By how much it is behind.", micros(host.since(own))),
+        Metric::seconds(
+            "clock_error_seconds",
+            "The present bound on the error of this node's clock.",
+            Duration::from_nanos(clock.error_nanos()),
+        ),
+        Metric::seconds("clock_ahead_seconds", "By how much the database's time is ahead of the host's clock.", own.since(host)),
+        Metric::seconds("clock_behind_seconds", "By how much it is behind.", host.since(own)),
     ]
 }

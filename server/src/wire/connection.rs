@@ -47,13 +47,8 @@ pub enum Phase {
     Ending,
 }
 
-/// Serves an authenticated session until it ends.
-pub async fn serve(io: &mut ClientIo, session: &mut Session, work: &Work, phase: watch::Receiver<Phase>) -> End {
-    serve_with(io, session, work, phase, None).await
-}
-
-/// Like [`serve`], and passes requests about backups to `backups`.
-pub(crate) async fn serve_with(
+/// Serves an authenticated session until it ends. Requests about backups go to `backups`.
+pub(crate) async fn serve(
     io: &mut ClientIo,
     session: &mut Session,
     work: &Work,

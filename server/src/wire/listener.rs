@@ -202,7 +202,7 @@ impl SqlListener {
         let end = session.cancel_handle();
         // A bug that panics costs its client the session, not the node a slot, a transaction or the client an explanation.
         let serving =
-            AssertUnwindSafe(connection::serve_with(&mut io, &mut session, &work, self.phase.subscribe(), self.backups())).catch_unwind();
+            AssertUnwindSafe(connection::serve(&mut io, &mut session, &work, self.phase.subscribe(), self.backups())).catch_unwind();
         let served = tokio::select! {
             biased;
             served = serving => served,

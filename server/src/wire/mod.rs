@@ -30,15 +30,3 @@ pub mod socket;
 pub mod socket_watchdog;
 pub mod startup;
 mod tls_details;
-
-/// The former name of [`socket_watchdog`].
-#[deprecated(note = "renamed to `socket_watchdog`")]
-pub mod attendant {
-    pub use super::socket_watchdog::*;
-}
-
-/// The former name of [`login_slots`].
-#[deprecated(note = "renamed to `login_slots`")]
-pub mod lobby {
-    pub use super::login_slots::{LoginSlot as Place, LoginSlots as Lobby};
-}

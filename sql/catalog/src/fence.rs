@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use meridian_clock::Timestamp;
-use meridian_clock::controls::Mechanism;
-use meridian_txn::api::{Known, KvTxn};
+use meridian_clock::controls::Control;
+use meridian_txn::Txn;
+use meridian_txn::api::Known;
 
 tokio::task_local! {
     static FENCE: Arc<[Known]>;
@@ -22,8 +23,8 @@ pub fn is_set() -> bool {
 }
 
 /// Call right before the commit of `txn`.
-pub fn apply(txn: &mut dyn KvTxn) {
-    if is_set() && !Mechanism::JobFence.is_off() {
+pub fn apply(txn: &mut Txn) {
+    if is_set() && !Control::JobFence.is_off() {
         // Zero would stand for a presumed value.
         FENCE.with(|fence| txn.rely_on(fence, None, Timestamp::ZERO.next()));
     }

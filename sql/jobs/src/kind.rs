@@ -20,7 +20,6 @@ pub const SLOTS_MAX: usize = {
 
 /// What a job does. The order is stored: new kinds come last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum JobKind {
     /// Deletes a table's expired rows.
     RowTtl,

@@ -26,7 +26,6 @@ fn shortened(text: &str) -> String {
 
 /// The definition of a job.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct JobSpec {
     /// What it does.
     pub kind: JobKind,
@@ -76,7 +75,6 @@ impl JobSpec {
 
 /// The state of a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum State {
     /// It waits for its time or for a runner.
     Pending,
@@ -92,7 +90,6 @@ pub enum State {
 
 /// How far a run has come.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Progress {
     /// What it is doing.
     pub phase: String,
@@ -134,7 +131,6 @@ impl std::fmt::Display for JobError {
 
 /// How a run has ended.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub enum Outcome {
     /// The work is complete.
     Done,
@@ -167,7 +163,6 @@ impl Outcome {
 
 /// What a user asks of a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Command {
     /// `PAUSE JOB`
     Pause,
@@ -187,7 +182,6 @@ enum Request {
 
 /// The stored record of a job.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Job {
     /// Its definition.
     pub spec: JobSpec,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use meridian_clock::TaskGroup;
-use meridian_txn::api::{Kv, KvTxn};
+use meridian_txn::{Kv, Txn};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, oneshot};
@@ -113,7 +113,7 @@ impl ForegroundRun {
 
 /// The jobs of the cluster, as one node takes part in them.
 pub struct Jobs {
-    pub(crate) kv: Arc<dyn Kv>,
+    pub(crate) kv: Arc<Kv>,
     local: Store,
     pub(crate) handlers: Mutex<BTreeMap<JobKind, Arc<dyn Handler>>>,
     pub(crate) tasks: OnceLock<TaskGroup>,
@@ -134,7 +134,7 @@ impl std::fmt::Debug for Jobs {
 
 impl Jobs {
     /// A runner without handlers. It runs nothing before [`Jobs::serve`].
-    pub fn new(kv: Arc<dyn Kv>) -> Arc<Self> {
+    pub fn new(kv: Arc<Kv>) -> Arc<Self> {
         let (handlers, tasks, active, scheduled, changed, is_draining, failed_runs) = Default::default();
         Arc::new(Jobs { kv, local: Store::Local(Arc::default()), handlers, tasks, active, scheduled, changed, is_draining, failed_runs })
     }
@@ -200,7 +200,7 @@ impl Jobs {
     }
 
     /// Creates the job of a new object in `txn`, owned by this node. `None`: no other node could continue it.
-    pub fn create_running(self: &Arc<Self>, spec: JobSpec, txn: &mut dyn KvTxn) -> Result<Option<ForegroundRun>> {
+    pub fn create_running(self: &Arc<Self>, spec: JobSpec, txn: &mut Txn) -> Result<Option<ForegroundRun>> {
         let Some(tasks) = self.tasks.get().filter(|_| self.are_shared() && self.handles(spec.kind)) else { return Ok(None) };
         let (id, kind, now) = (spec.id(), spec.kind, self.now());
         let mut job = Job::new(spec, None, now);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use croner::parser::{CronParser, FixedTimeRule};
 use meridian_sql_types::types::datetime::find_zone;
-use meridian_txn::api::Kv;
+use meridian_txn::Kv;
 use serde::{Deserialize, Serialize};
 
 use crate::cron_zone::CronZone;
@@ -16,7 +16,7 @@ pub type Micros = i64;
 pub(crate) const SECOND: Micros = 1_000_000;
 pub(crate) const UNIX_SECONDS_OF_2000: i64 = 946_684_800;
 
-pub(crate) fn now(kv: &dyn Kv) -> Micros {
+pub(crate) fn now(kv: &Kv) -> Micros {
     (kv.wall().unix_nanos() / 1000) as i64 - UNIX_SECONDS_OF_2000 * SECOND
 }
 
@@ -31,7 +31,6 @@ pub(crate) fn between(from: Micros, to: Micros) -> Duration {
 
 /// When a job runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Schedule {
     /// At once, until it has finished.
     Once,

@@ -51,7 +51,6 @@ pub trait Peers: Send + Sync {
 
 /// The cluster's unfinished jobs. All counts are zero on a node that is not the scheduler.
 #[derive(Clone, Copy, Debug, Default)]
-#[non_exhaustive]
 pub struct JobCounts {
     /// Jobs that have an owner.
     pub running: u64,

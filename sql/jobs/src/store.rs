@@ -14,9 +14,8 @@ use bytes::Bytes;
 use meridian_clock::heavy;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span, Version};
-use meridian_txn::api::{
-    Columns, Expect, Fingerprint, Get, Got, Known, Kv, KvError, KvTxn, LockStrength, LockWait, Locking, Scan, TxnOptions,
-};
+use meridian_txn::api::{Columns, Expect, Fingerprint, Get, Got, Known, KvError, LockStrength, LockWait, Locking, Scan, TxnOptions};
+use meridian_txn::{Kv, Txn};
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -82,13 +81,13 @@ pub(crate) fn fence(job: &Job) -> Known {
 }
 
 /// Writes a value that no other transaction writes. It reads nothing, so writers do not conflict.
-fn change_revision(txn: &mut dyn KvTxn, key: Key) -> Result<()> {
+fn change_revision(txn: &mut Txn, key: Key) -> Result<()> {
     let value = Bytes::copy_from_slice(&txn.attempt().0.to_be_bytes());
     Ok(txn.put(key, value, Expect::AsRead)?)
 }
 
 /// Makes the scheduler ask the handlers for their jobs again when `txn` has committed.
-pub fn definitions_changed(txn: &mut dyn KvTxn) -> Result<()> {
+pub fn definitions_changed(txn: &mut Txn) -> Result<()> {
     change_revision(txn, definitions_key())
 }
 
@@ -103,7 +102,7 @@ fn is_significant(old: Option<&Job>, new: Option<&Job>) -> bool {
 }
 
 /// Buffers the writes that change a record from `old` to `new`.
-pub(crate) fn write(txn: &mut dyn KvTxn, id: JobId, old: Option<&Job>, new: Option<&Job>) -> Result<()> {
+pub(crate) fn write(txn: &mut Txn, id: JobId, old: Option<&Job>, new: Option<&Job>) -> Result<()> {
     if old != new {
         txn.write(record_key(id), new.map(encode).transpose()?.map(Bytes::from), Expect::AsRead)?;
     }
@@ -113,12 +112,12 @@ pub(crate) fn write(txn: &mut dyn KvTxn, id: JobId, old: Option<&Job>, new: Opti
     if is_significant(old, new) { change_revision(txn, revision_key()) } else { Ok(()) }
 }
 
-async fn read(txn: &mut dyn KvTxn, keys: Vec<Key>, lock: Option<Locking>) -> Result<Vec<Option<Bytes>>> {
+async fn read(txn: &mut Txn, keys: Vec<Key>, lock: Option<Locking>) -> Result<Vec<Option<Bytes>>> {
     let answers = txn.get(keys.into_iter().map(|key| Get { key, columns: Columns::All, lock }).collect()).await?;
     Ok(answers.into_iter().map(|got| if let Got::Value(value) = got { value } else { None }).collect())
 }
 
-fn reader(kv: &dyn Kv) -> Box<dyn KvTxn> {
+fn reader(kv: &Kv) -> Box<Txn> {
     kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() })
 }
 
@@ -141,7 +140,7 @@ pub(crate) struct LocalRecords {
 /// Where the records are.
 #[derive(Clone, Debug)]
 pub(crate) enum Store {
-    Shared(Arc<dyn Kv>),
+    Shared(Arc<Kv>),
     /// In this node's memory, before [`SINCE`].
     Local(Arc<Mutex<LocalRecords>>),
 }
@@ -225,7 +224,7 @@ impl Store {
     }
 }
 
-async fn try_update(txn: &mut dyn KvTxn, ids: &[JobId], edit: Edit<'_>) -> Result<Records> {
+async fn try_update(txn: &mut Txn, ids: &[JobId], edit: Edit<'_>) -> Result<Records> {
     let lock = Locking { strength: LockStrength::Update, wait: LockWait::Block(None) };
     let rows = read(txn, ids.iter().copied().map(record_key).collect(), Some(lock)).await?;
     let mut records = Records::new();

@@ -9,7 +9,6 @@ use super::header::{self, SLOT_OFFSETS};
 
 /// A data file, a log or a manifest.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct StoreFile {
     /// Where it is.
     pub path: PathBuf,

@@ -21,7 +21,7 @@ pub struct KeyId(pub(super) u64);
 impl KeyId {
     /// The id of this key.
     pub fn of(secret: &[u8; KEY_BYTES]) -> KeyId {
-        let text: String = secret.iter().map(|byte| format!("{byte:02x}")).collect();
+        let text: String = hex::encode(secret);
         let hash = digest::digest(&digest::SHA256, text.as_bytes());
         KeyId(u64::from_be_bytes(std::array::from_fn(|at| hash.as_ref()[at])))
     }

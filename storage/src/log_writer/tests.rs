@@ -33,7 +33,7 @@ async fn one_sync_serves_everything_pending() {
     for done in waiting {
         done.await.unwrap().unwrap();
     }
-    assert_eq!(counter(&engine, "syncs"), 1);
+    assert_eq!(counter(&engine, "syncs_total"), 1);
     assert!(engine.crash_losing_all().get(Space::Log, b"k99").unwrap().is_some());
 }
 

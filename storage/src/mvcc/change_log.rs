@@ -15,7 +15,6 @@ use crate::key::{KEY_MAX, Key, Span};
 
 /// What is stored under an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Kind {
     /// The position and the outcome of a transaction.
     CommitEntry = 1,

@@ -23,7 +23,6 @@ const PAGE_STEPS: usize = 100_000;
 
 /// Which versions an [`Export`] returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Selection {
     /// The version of each row that a read at [`Export::at`] sees.
     Rows,
@@ -48,7 +47,6 @@ pub struct Export {
 
 /// One page of an [`Export`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ExportPage {
     /// For [`unpack_versions`].
     pub versions: Bytes,
@@ -58,7 +56,6 @@ pub struct ExportPage {
 
 /// A version as [`unpack_versions`] returns it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ExportedVersion {
     /// The key.
     pub key: Key,

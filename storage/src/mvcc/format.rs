@@ -19,7 +19,7 @@
 
 use bytes::Bytes;
 use meridian_clock::Timestamp;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use smallvec::SmallVec;
 
 use crate::engine::{Result, StorageError};
@@ -244,7 +244,7 @@ pub(super) fn open<'a>(stored: &'a [u8], engine_key: &[u8]) -> Result<(u8, &'a [
     let Some((crc, [kind, body @ ..])) = stored.split_first_chunk::<CRC_BYTES>() else {
         return Err(corrupt("a value is too short", engine_key));
     };
-    if crc32fast::hash(&stored[CRC_BYTES..]) != u32::from_le_bytes(*crc) && !controls::off(Control::Checksums) {
+    if crc32fast::hash(&stored[CRC_BYTES..]) != u32::from_le_bytes(*crc) && !Control::Checksums.is_off() {
         return Err(corrupt("a value does not match its checksum", engine_key));
     }
     Ok((*kind, body))

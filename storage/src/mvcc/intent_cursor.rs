@@ -102,7 +102,6 @@ pub fn find_intent(
 
 /// What a scan does with an intent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum IntentReading {
     /// It reads the version below the intent.
     Ignore,

@@ -20,7 +20,6 @@ const HAS_HISTORY: u32 = 0b1000;
 
 /// What an intent says beside its anchor and its value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct IntentHead {
     /// The attempt that wrote it.
     pub attempt: AttemptId,
@@ -68,7 +67,6 @@ impl IntentHead {
 
 /// An intent with the sequence number of its write.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct SequencedIntent {
     /// The intent.
     pub intent: Intent,

@@ -18,7 +18,6 @@ pub struct BlockCache {
 
 /// What a [`BlockCache`] holds, and its counts since the store was opened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct BlockCacheUsage {
     /// Bytes in use.
     pub bytes: usize,

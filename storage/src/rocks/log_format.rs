@@ -76,7 +76,7 @@ impl<'a> Pieces<'a> {
         let Some(payload) = block.get(from..from + length) else {
             return Err(if block_end > self.file.len() { "the file ends in a record" } else { "a length that does not fit" });
         };
-        if unmask(crc) != crc32c(&block[6..from + length]) {
+        if unmask(crc) != crc32c::crc32c(&block[6..from + length]) {
             return Err("a checksum does not hold");
         }
         self.at += from + length;
@@ -146,51 +146,6 @@ fn unmask(masked: u32) -> u32 {
     masked.wrapping_sub(0xa282_ead8).rotate_left(15)
 }
 
-/// Eight tables, so that eight bytes are taken at a time.
-static TABLES: [[u32; 256]; 8] = tables();
-
-const fn tables() -> [[u32; 256]; 8] {
-    let mut tables = [[0; 256]; 8];
-    let mut byte = 0;
-    while byte < 256 {
-        let (mut crc, mut bit) = (byte as u32, 0);
-        while bit < 8 {
-            crc = if crc & 1 == 1 { crc >> 1 ^ 0x82f6_3b78 } else { crc >> 1 };
-            bit += 1;
-        }
-        tables[0][byte] = crc;
-        byte += 1;
-    }
-    let mut table = 1;
-    while table < 8 {
-        let mut byte = 0;
-        while byte < 256 {
-            let before = tables[table - 1][byte];
-            tables[table][byte] = before >> 8 ^ tables[0][(before & 0xff) as usize];
-            byte += 1;
-        }
-        table += 1;
-    }
-    tables
-}
-
-/// CRC-32C (Castagnoli), which RocksDB uses throughout.
-pub(super) fn crc32c(bytes: &[u8]) -> u32 {
-    let mut crc = !0_u32;
-    let (eights, rest) = bytes.as_chunks::<8>();
-    for eight in eights {
-        let word = u64::from_le_bytes(*eight) ^ u64::from(crc);
-        crc = 0;
-        for (at, table) in TABLES.iter().rev().enumerate() {
-            crc ^= table[(word >> (8 * at)) as usize & 0xff];
-        }
-    }
-    for byte in rest {
-        crc = crc >> 8 ^ TABLES[0][(crc as u8 ^ byte) as usize];
-    }
-    !crc
-}
-
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
@@ -215,7 +170,7 @@ pub(super) mod tests {
                 };
                 let mut summed = vec![kind];
                 summed.extend(now);
-                file.extend(crc32c(&summed).rotate_right(15).wrapping_add(0xa282_ead8).to_le_bytes());
+                file.extend(crc32c::crc32c(&summed).rotate_right(15).wrapping_add(0xa282_ead8).to_le_bytes());
                 file.extend((now.len() as u16).to_le_bytes());
                 file.extend(summed);
                 (rest, first) = (later, false);
@@ -240,12 +195,6 @@ pub(super) mod tests {
             }
         }
         (good, bad)
-    }
-
-    #[test]
-    fn the_checksum_is_castagnoli() {
-        assert_eq!(crc32c(b"123456789"), 0xe306_9283);
-        assert_eq!(crc32c(&[0; 32]), 0x8a91_36aa);
     }
 
     #[test]

@@ -400,7 +400,6 @@ impl RocksEngine {
     }
 
     /// For tests: runs `hook` as a part of every read of a data file, except those of flushes and compactions. Only the first call has an effect.
-    #[doc(hidden)]
     pub fn on_read(&self, hook: impl Fn() + Send + Sync + 'static) {
         self.meter.hook.get_or_init(|| Box::new(hook));
     }
@@ -699,35 +698,35 @@ impl Engine for RocksEngine {
         };
         let (scrubbed, scrub_rounds) = self.scrub.figures();
         vec![
-            ("scrubbed_bytes", scrubbed),
-            ("scrub_rounds", scrub_rounds),
+            ("scrubbed_bytes_total", scrubbed),
+            ("scrub_rounds_total", scrub_rounds),
             ("damaged", u64::from(matches!(self.troubles.told(), Some(Trouble::Damaged(_))))),
-            ("syncs", self.syncs.load(Ordering::Relaxed)),
-            ("flushes", self.flushes.load(Ordering::Relaxed)),
-            ("bytes_appended", self.bytes_appended.load(Ordering::Relaxed)),
-            ("bytes_applied", self.bytes_applied.load(Ordering::Relaxed)),
+            ("syncs_total", self.syncs.load(Ordering::Relaxed)),
+            ("flushes_total", self.flushes.load(Ordering::Relaxed)),
+            ("appended_bytes_total", self.bytes_appended.load(Ordering::Relaxed)),
+            ("applied_bytes_total", self.bytes_applied.load(Ordering::Relaxed)),
             ("ingested_bytes_total", self.ingestion.bytes()),
-            ("writes_refused", self.guard.refused()),
+            ("writes_refused_total", self.guard.refused()),
             ("free_bytes", self.guard.free_bytes().unwrap_or(0)),
-            ("wal_bytes_written", self.options.get_ticker_count(Ticker::WalFileBytes)),
-            ("flush_bytes_written", self.options.get_ticker_count(Ticker::FlushWriteBytes)),
-            ("compaction_bytes_written", self.options.get_ticker_count(Ticker::CompactWriteBytes)),
-            ("block_cache_hits", self.options.get_ticker_count(Ticker::BlockCacheHit)),
-            ("block_cache_misses", self.options.get_ticker_count(Ticker::BlockCacheMiss)),
+            ("wal_written_bytes_total", self.options.get_ticker_count(Ticker::WalFileBytes)),
+            ("flush_written_bytes_total", self.options.get_ticker_count(Ticker::FlushWriteBytes)),
+            ("compaction_written_bytes_total", self.options.get_ticker_count(Ticker::CompactWriteBytes)),
+            ("block_cache_hits_total", self.options.get_ticker_count(Ticker::BlockCacheHit)),
+            ("block_cache_misses_total", self.options.get_ticker_count(Ticker::BlockCacheMiss)),
             ("block_cache_bytes", self.cache.usage().bytes as u64),
             ("block_cache_limit_bytes", self.cache.capacity() as u64),
             (
-                "filter_skips",
+                "filter_skips_total",
                 self.options.get_ticker_count(Ticker::NonLastLevelSeekFiltered)
                     + self.options.get_ticker_count(Ticker::LastLevelSeekFiltered),
             ),
-            ("write_stall_micros", self.options.get_ticker_count(Ticker::StallMicros)),
+            ("write_stall_micros_total", self.options.get_ticker_count(Ticker::StallMicros)),
             ("memtable_bytes", property("rocksdb.cur-size-all-mem-tables")),
             ("sst_bytes", property("rocksdb.total-sst-files-size")),
             ("live_data_bytes", property("rocksdb.estimate-live-data-size")),
             ("pending_compaction_bytes", property("rocksdb.estimate-pending-compaction-bytes")),
             // RocksDB counts the errors of all column families in the default one.
-            ("background_errors", self.db.property_int_value("rocksdb.background-errors").ok().flatten().unwrap_or(0)),
+            ("background_errors_total", self.db.property_int_value("rocksdb.background-errors").ok().flatten().unwrap_or(0)),
         ]
     }
 }

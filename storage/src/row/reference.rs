@@ -12,7 +12,6 @@ pub(super) const REFERENCE_BYTES: usize = 20;
 
 /// Names a value by its content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Reference {
     /// Bytes of the value.
     pub length: u32,

@@ -10,7 +10,6 @@ const TIME_MAX: u8 = 3;
 
 /// A rule that can be taken out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Rule {
     /// The check also reads the key at its snapshot.
     ReadAtSnapshot,
@@ -58,7 +57,6 @@ pub struct State {
 
 /// One atomic step of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Action {
     /// It checks the other key, at this snapshot.
     Check(u8),

@@ -13,7 +13,6 @@ const RECORD_KEPT: u8 = 4;
 
 /// A rule that can be taken out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Rule {
     /// A pending record commits only above the closed timestamp of its range.
     CommitAboveClosed,
@@ -60,7 +59,6 @@ pub struct State {
 
 /// One atomic step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Action {
     /// Time passes.
     Tick,

@@ -6,7 +6,6 @@ use stateright::{Model, Property};
 
 /// A rule that can be taken out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Rule {
     /// The record is written before the first row is sent.
     RecordFirst,
@@ -52,7 +51,6 @@ pub struct State {
 
 /// One atomic step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Action {
     /// The transaction records itself as the owner.
     WriteRecord,

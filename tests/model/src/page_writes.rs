@@ -6,7 +6,6 @@ use stateright::{Model, Property};
 
 /// A rule that can be taken out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Rule {
     /// A page is refused where a row is locked.
     Unlocked,
@@ -50,7 +49,6 @@ pub struct State {
 
 /// One atomic step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Action {
     /// The gateway takes its next step, without an answer to the page.
     Gateway,

@@ -11,7 +11,6 @@ const PROPOSALS_MAX: usize = 3;
 
 /// A rule that can be taken out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Rule {
     /// H1: the proposal that replaces the intent also writes the COMMITTED record.
     RecordInProposal,
@@ -52,7 +51,6 @@ pub struct State {
 
 /// One atomic step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Action {
     /// The gateway reports the commit, and the leaseholder proposes the record.
     Report,

@@ -17,7 +17,6 @@ const OTHER: u8 = 9;
 
 /// A rule that can be taken out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Rule {
     /// W1: a read of the transaction's own writes fails if its record is aborted.
     OwnReadChecksRecord,
@@ -53,7 +52,6 @@ impl Rule {
 
 /// The protocol, perhaps without one rule.
 #[derive(Clone, Copy, Debug, Default)]
-#[non_exhaustive]
 pub struct Spill {
     without: Option<Rule>,
 }
@@ -119,7 +117,6 @@ pub struct State {
 
 /// A step of one party.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Action {
     Tick,
     /// The request with this sequence number arrives: the next one, or a copy of an earlier one.

@@ -23,7 +23,6 @@ const WIDTH: u8 = 1;
 
 /// A rule that can be taken out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Rule {
     /// A position is at least the leaseholder's `now().latest`.
     StampAtLatest,
@@ -131,7 +130,6 @@ pub struct State {
 
 /// One atomic step. A number names a transaction, except in the last three.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Action {
     /// Time passes.
     Tick,

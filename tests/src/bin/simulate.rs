@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_tests::sim::{Fault, Level, Outage, Overrides, Plan, Report, run, shrink, simulated_millis, watch_panics};
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::FormatTime;
@@ -112,7 +112,7 @@ fn options() -> anyhow::Result<Option<Options>> {
             "--low-thresholds" => plan.low_thresholds = true,
             "--large-cluster" => plan.large_cluster = true,
             "--scale" => options.scale = list(&value()?, |word| word.parse().ok())?,
-            "--without" => plan.controls.extend(list(&value()?, Mechanism::named)?),
+            "--without" => plan.controls.extend(list(&value()?, |name| name.parse::<Control>().ok())?),
             "--help" => return Ok(None),
             other => anyhow::bail!("unknown option {other}\n{HELP}"),
         }

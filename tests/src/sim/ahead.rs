@@ -9,7 +9,8 @@ use meridian_replication::api::{RangeAdmin as _, RangeHost as _};
 use meridian_replication::placement::Wishes;
 use meridian_replication::span_config::{SpanConfig, span_config_key};
 use meridian_storage::Span;
-use meridian_txn::api::{Kv, KvError};
+use meridian_txn::Kv;
+use meridian_txn::api::KvError;
 use tokio::time::sleep;
 
 use super::cluster::Cluster;
@@ -35,7 +36,7 @@ fn wishes(spans: &[Span]) -> Arc<Wishes> {
 }
 
 /// Gives the workloads of the plan ranges of their own.
-pub async fn split(cluster: &Cluster, kv: &Arc<dyn Kv>) -> Result<(), KvError> {
+pub async fn split(cluster: &Cluster, kv: &Arc<Kv>) -> Result<(), KvError> {
     for Span { start, end } in spans(cluster) {
         kv.split_at(start).await?;
         kv.split_at(end).await?;

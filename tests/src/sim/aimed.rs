@@ -21,8 +21,7 @@ use meridian_clock::{Rng, Timestamp};
 use meridian_replication::api::{NodeId, RangeAdmin as _, RangeDescriptor};
 use meridian_replication::transport::TrafficClass;
 use meridian_storage::mvcc;
-use meridian_txn::api::Kv;
-use meridian_txn::{coordinator, staged_at};
+use meridian_txn::{Kv, coordinator, staged_at};
 use rand::Rng as _;
 use rand::seq::IndexedRandom as _;
 use tokio::time::{Instant, sleep};
@@ -228,7 +227,7 @@ pub async fn stalled_split(cluster: &Arc<Cluster>, rng: &mut Rng) {
     cluster.machines[victim].set_sync_time(stall);
     sleep(how_long(rng, 0, 30)).await;
     tracing::info!(range = %range.id, ?at, leaseholder = %process.id(), ?stall, "nemesis splits beside a stalled disk");
-    let kv: Arc<dyn Kv> = process.kv.clone();
+    let kv: Arc<Kv> = process.kv.clone();
     drop(process);
     let _ = tokio::time::timeout(stall, kv.split_at(at)).await;
     cluster.machines[victim].set_sync_time(cluster.plan.sync_time);

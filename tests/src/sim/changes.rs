@@ -11,7 +11,8 @@ use meridian_clock::{Entropy, Timestamp};
 use meridian_replication::api::RangeHost as _;
 use meridian_storage::mvcc::{self, Export, ExportedVersion, Selection};
 use meridian_storage::{Key, Reader, Span};
-use meridian_txn::api::{Kv, KvError};
+use meridian_txn::Kv;
+use meridian_txn::api::KvError;
 use rand::Rng as _;
 use tokio::time::sleep;
 
@@ -55,7 +56,7 @@ pub async fn poll(cluster: Arc<Cluster>, stop: Watcher<bool>) -> Vec<Period> {
     periods
 }
 
-async fn read(kv: &dyn Kv, after: Timestamp, until: Timestamp) -> Result<Vec<ExportedVersion>, KvError> {
+async fn read(kv: &Kv, after: Timestamp, until: Timestamp) -> Result<Vec<ExportedVersion>, KvError> {
     let (mut versions, mut next) = (Vec::new(), Some(Export::new(Span::prefix(key("")), until, Selection::Changes(after))));
     while let Some(export) = next {
         let page = kv.export(&export).await?;

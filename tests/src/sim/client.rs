@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use meridian_clock::{Entropy, Rng};
 use meridian_storage::Key;
-use meridian_txn::api::{Kv, KvError, RetryCause};
+use meridian_txn::Kv;
+use meridian_txn::api::{KvError, RetryCause};
 use parking_lot::Mutex;
 use rand::Rng as _;
 use tokio::time::{Instant, sleep};
@@ -81,7 +82,7 @@ impl Client {
     }
 
     /// A read in the past, some of it at replicas nearby.
-    async fn past(&self, kv: &Arc<dyn Kv>, rng: &mut Rng) -> End {
+    async fn past(&self, kv: &Arc<Kv>, rng: &mut Rng) -> End {
         let notes = &self.cluster.notes;
         // Often about as long ago as timestamps close: any replica may answer then.
         let ago = if rng.random_bool(0.5) { rng.random_range(2500..6000) } else { rng.random_range(100..9000) };
@@ -97,7 +98,7 @@ impl Client {
         }
     }
 
-    async fn transaction(&self, kv: &Arc<dyn Kv>, script: Script, rng: &mut Rng) -> End {
+    async fn transaction(&self, kv: &Arc<Kv>, script: Script, rng: &mut Rng) -> End {
         let (cluster, kind) = (&self.cluster, script.kind);
         if kind == Kind::Past {
             return self.past(kv, rng).await;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use meridian_clock::controls::{self, Control, Mechanism};
+use meridian_clock::controls::Control;
 use meridian_clock::{Entropy, Rng, SimulatedClock, Timestamp};
 use meridian_replication::api::{Locality, NodeId, RangeAdmin as _, RangeDescriptor, RangeHost as _, RangeId, ReplicaRole};
 use meridian_replication::span_config::SYSTEM_END;
@@ -13,7 +13,7 @@ use meridian_replication::transport::simulated::{SimulatedNetwork, SimulatedOpti
 use meridian_storage::engine::{Reader as _, Space};
 use meridian_storage::memory::MemoryEngine;
 use meridian_storage::{Span, Version};
-use meridian_txn::api::Kv;
+use meridian_txn::Kv;
 use parking_lot::Mutex;
 use rand::Rng as _;
 use tokio::time::Instant;
@@ -78,7 +78,7 @@ struct Slot {
     /// The disk while no process runs on it.
     disk: Mutex<Option<Arc<MemoryEngine>>>,
     incarnation: AtomicU64,
-    up: Signal<Option<Arc<dyn Kv>>>,
+    up: Signal<Option<Arc<Kv>>>,
 }
 
 impl Cluster {
@@ -167,7 +167,7 @@ impl Cluster {
         let Some(disk) = self.slots[index].disk.lock().take() else { return };
         let incarnation = self.slots[index].incarnation.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
         let mut join = if index == 0 { Vec::new() } else { vec![self.machines[0].listens_at()] };
-        let disk = if disk.is_damaged() && !controls::off(Control::LogDamage) {
+        let disk = if disk.is_damaged() && !Control::LogDamage.is_off() {
             // As `meridian start` does with a damaged store: put aside, and the node joins as a new one.
             self.machines[index].moves.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
             join = (0..self.plan.nodes).filter(|other| *other != index).map(|other| self.machines[other].listens_at()).collect();
@@ -177,7 +177,7 @@ impl Cluster {
         };
         match Process::start(&self.plan, &self.network, &self.machines[index], disk, incarnation, join, &self.observer).await {
             Ok(process) => {
-                let kv: Arc<dyn Kv> = process.kv.clone();
+                let kv: Arc<Kv> = process.kv.clone();
                 *self.slots[index].process.lock() = Some(Arc::new(process));
                 self.slots[index].up.replace(Some(kv));
             }
@@ -250,7 +250,7 @@ impl Cluster {
     }
 
     /// Hears of starts and crashes of a machine's process.
-    pub fn up(&self, index: usize) -> Watcher<Option<Arc<dyn Kv>>> {
+    pub fn up(&self, index: usize) -> Watcher<Option<Arc<Kv>>> {
         self.slots[index].up.watch()
     }
 
@@ -321,7 +321,7 @@ impl Cluster {
     /// The same, with one `table` that wants so many `voters`.
     pub fn settled_with(&self, table: &Span, voters: usize) -> Result<(), String> {
         let ordinary = self.plan.replication_factor.min(self.plan.nodes);
-        let has_more = ordinary > 1 && self.plan.nodes >= SYSTEM_VOTERS && !Mechanism::SystemReplication.is_off();
+        let has_more = ordinary > 1 && self.plan.nodes >= SYSTEM_VOTERS && !Control::SystemReplication.is_off();
         for (range, process) in self.served()? {
             let is_raised = has_more && range.span.start[..] < *SYSTEM_END && process.kv.version().allows(Version::LARGE_CLUSTERS);
             let wanted = match is_raised {

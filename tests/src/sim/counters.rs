@@ -10,7 +10,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use meridian_clock::{Entropy, Rng, Timestamp};
 use meridian_storage::Key;
-use meridian_txn::api::{Columns, CountRule, CountState, Expect, Get, Got, Kv, KvError, Numbers, SessionId, TxnOptions};
+use meridian_txn::Kv;
+use meridian_txn::api::{Columns, CountRule, CountState, Expect, Get, Got, KvError, Numbers, SessionId, TxnOptions};
 use parking_lot::Mutex;
 use rand::Rng as _;
 use tokio::time::sleep;
@@ -115,7 +116,7 @@ impl Counters {
         self.taken.lock().entry(counter).or_default().push(Taken { gateway, asked: event, answered, first, last, lied });
     }
 
-    async fn count(&self, kv: &dyn Kv, asked: Asked, rng: &mut Rng) {
+    async fn count(&self, kv: &Kv, asked: Asked, rng: &mut Rng) {
         let (wanted, key) = (if rng.random_bool(0.7) { 1 } else { rng.random_range(1..200) }, key(asked.counter));
         let Ok(Some(grant)) = kv.count(SessionId::NONE, &key, &RULE, wanted).await else { return };
         let Numbers { first, count } = grant.numbers;
@@ -127,7 +128,7 @@ impl Counters {
     }
 
     /// Answers whether it is known what became of it.
-    async fn set(&self, kv: &dyn Kv, asked: Asked) -> bool {
+    async fn set(&self, kv: &Kv, asked: Asked) -> bool {
         let highest = self.taken.lock().values().flatten().map(|taken| taken.last).max();
         let last = highest.unwrap_or(0) + JUMP;
         let mut txn = kv.begin(TxnOptions::default());
@@ -143,7 +144,7 @@ impl Counters {
         true
     }
 
-    async fn count_by_commit(&self, kv: &dyn Kv, asked: Asked) {
+    async fn count_by_commit(&self, kv: &Kv, asked: Asked) {
         let mut txn = kv.begin(TxnOptions::default());
         for _ in 0..ATTEMPTS_MAX {
             let attempt = async {

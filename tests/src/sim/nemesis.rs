@@ -455,7 +455,7 @@ async fn lease_move(cluster: &Cluster, rng: &mut Rng) {
 async fn split(cluster: &Cluster, victim: usize, rng: &mut Rng) {
     let Some(process) = cluster.process(victim) else { return };
     let at = split_key(cluster, rng);
-    let kv: Arc<dyn meridian_txn::api::Kv> = process.kv.clone();
+    let kv: Arc<meridian_txn::Kv> = process.kv.clone();
     drop(process);
     let outcome = kv.split_at(at.clone()).await;
     tracing::info!(?at, ?outcome, "nemesis split");

@@ -18,7 +18,6 @@ use meridian_storage::disk_reads::ReadSpeed;
 use meridian_storage::engine::Engine;
 use meridian_storage::log_writer::{LogWriter, LogWriterMode, SyncTime};
 use meridian_storage::memory::MemoryEngine;
-use meridian_txn::api::Kv as _;
 use meridian_txn::{Config, Foundation, Leaseholders, Node, System};
 
 use parking_lot::Mutex;

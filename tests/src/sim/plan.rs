@@ -6,7 +6,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_clock::{Entropy, Rng};
 use rand::Rng as _;
 use rand::seq::IndexedRandom as _;
@@ -260,7 +260,7 @@ pub struct Plan {
     /// One long outage takes the place of the nemesis. Only on demand.
     pub availability: Option<Scenario>,
     /// Mechanisms that are switched off.
-    pub controls: Vec<Mechanism>,
+    pub controls: Vec<Control>,
     /// What was asked for instead of what the seed says.
     pub overrides: Overrides,
 }
@@ -323,7 +323,7 @@ pub struct Overrides {
     /// Damage that the last audit has to find.
     pub damage: Option<Damage>,
     /// Mechanisms switched off.
-    pub controls: Vec<Mechanism>,
+    pub controls: Vec<Control>,
 }
 
 impl fmt::Display for Overrides {

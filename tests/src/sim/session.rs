@@ -9,9 +9,8 @@ use bytes::Bytes;
 use meridian_clock::Timestamp;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
-use meridian_txn::api::{
-    Columns, Expect, Fingerprint, Get, Got, Known, Kv, KvError, KvTxn, LockStrength, LockWait, Locking, Scan, TxnOptions,
-};
+use meridian_txn::api::{Columns, Expect, Fingerprint, Get, Got, Known, KvError, LockStrength, LockWait, Locking, Scan, TxnOptions};
+use meridian_txn::{Kv, Txn};
 
 use super::history::{Op, Outcome, TxnId, VersionId, decode, encode};
 use super::notes::Notes;
@@ -29,7 +28,7 @@ pub struct Session {
     notes: Arc<Notes>,
     gateway: usize,
     kind: &'static str,
-    txn: Box<dyn KvTxn>,
+    txn: Box<Txn>,
     id: TxnId,
     /// What it is doing, for whoever finds it stuck.
     pub doing: Arc<parking_lot::Mutex<String>>,
@@ -52,7 +51,7 @@ impl Session {
     /// Begins a transaction at `gateway`.
     pub fn begin(
         notes: &Arc<Notes>,
-        kv: &Arc<dyn Kv>,
+        kv: &Arc<Kv>,
         gateway: usize,
         kind: &'static str,
         read_only: bool,
@@ -286,7 +285,7 @@ impl Session {
 }
 
 /// Reads all rows of a span as they were at `at`, and notes what it saw.
-pub async fn look_back(notes: &Notes, kv: &Arc<dyn Kv>, gateway: usize, span: Span, at: Timestamp) -> Result<(), KvError> {
+pub async fn look_back(notes: &Notes, kv: &Arc<Kv>, gateway: usize, span: Span, at: Timestamp) -> Result<(), KvError> {
     let mut txn = kv.begin(TxnOptions { read_only: true, as_of: Some(at), ..Default::default() });
     txn.begin_statement();
     let (mut seen, mut left) = (BTreeMap::new(), Some(span.clone()));

@@ -25,17 +25,18 @@ fn lint(scratch: &Scratch, server: &Server, path: &str) -> Result<Vec<String>> {
 }
 
 #[test]
-fn only_two_deprecated_names_fail_the_lint() -> Result<()> {
+fn the_metrics_pass_the_lint() -> Result<()> {
     let scratch = Scratch::new("lint")?;
     let audit = scratch.path().join("audit.json").display().to_string();
     let server = Server::start_ready(ServerOptions::single(scratch.path(), port(900)).flag("--audit-log", &audit))?;
+    assert_eq!(lint(&scratch, &server, "/metrics")?, Vec::<String>::new());
+    // The manual of 1b254b77 shows this parameter.
     assert_eq!(lint(&scratch, &server, "/metrics?deprecated=false")?, Vec::<String>::new());
-    let released = ["meridian_txn_reply_wait_microseconds_total", "meridian_txn_validation_microseconds_total"];
-    assert_eq!(lint(&scratch, &server, "/metrics")?, released);
-    assert_eq!(http_get(server.http_port(), "/metrics?deprecated=maybe")?.0, 400);
 
     let (_, page) = http_get(server.http_port(), "/metrics")?;
-    assert!(page.contains("# TYPE meridian_storage_syncs_total counter\n") && page.contains("# TYPE meridian_storage_syncs gauge\n"));
+    assert!(
+        page.contains("# TYPE meridian_storage_syncs_total counter\n") && page.contains("meridian_storage_write_stall_seconds_total 0")
+    );
     let mut help: Vec<&str> =
         page.lines().filter_map(|line| Some(line.strip_prefix("# HELP meridian_storage_")?.split_once(' ')?.1)).collect();
     help.sort_unstable();
@@ -108,10 +109,12 @@ fn a_failed_flush_is_a_background_error() -> Result<()> {
     let mut batch = Batch::new();
     batch.put(Space::Meta, &b"key"[..], &b"value"[..]);
     engine.apply(&batch)?;
-    assert!(engine.counters().contains(&("background_errors", 0)));
+    assert!(engine.counters().contains(&("background_errors_total", 0)));
     // The flush cannot create its file.
     std::fs::rename(&directory, scratch.path().join("moved"))?;
     assert!(engine.flush().is_err());
-    wait_until("the error is counted", DEADLINE, || engine.counters().iter().any(|(name, n)| *name == "background_errors" && *n > 0))?;
+    wait_until("the error is counted", DEADLINE, || {
+        engine.counters().iter().any(|(name, n)| *name == "background_errors_total" && *n > 0)
+    })?;
     Ok(())
 }

@@ -36,7 +36,6 @@ impl Prometheus {
             "rule_files": [deployed("prometheus/alerts.yml")],
             "scrape_configs": [{
                 "job_name": "meridian",
-                "params": {"deprecated": ["false"]},
                 "static_configs": [{"targets": [format!("127.0.0.1:{target_port}")]}],
             }],
         });

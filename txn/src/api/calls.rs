@@ -15,7 +15,6 @@ pub trait CallHandler: Send + Sync {
 
 /// Why [`super::Kv::call`] has no answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum CallFailure {
     /// No handler has acted on the message, or ever will.
     NotDelivered,

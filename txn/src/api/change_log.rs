@@ -52,7 +52,6 @@ impl ChangeChunk {
 
 /// A committed transaction that has recorded changes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct RecordedCommit {
     /// Its place in change streams: at or above `timestamp`, and past when its client is answered (O2).
     pub position: Timestamp,
@@ -60,7 +59,7 @@ pub struct RecordedCommit {
     pub(crate) stamp: Timestamp,
     /// Its commit timestamp.
     pub timestamp: Timestamp,
-    /// See [`super::KvTxn::label_changes`].
+    /// See [`super::Txn::label_changes`].
     pub label: Bytes,
     /// Where its records are.
     pub chunks: Vec<ChangeChunk>,
@@ -68,7 +67,6 @@ pub struct RecordedCommit {
 
 /// The result of [`ChangeStore::poll_commits`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct PolledCommits {
     /// No other transaction has or will get a position up to here (O3).
     pub until: Timestamp,

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use meridian_clock::Timestamp;
 use meridian_storage::Key;
@@ -12,7 +11,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
-use super::{KvError, LockWait, SessionId};
+use super::SessionId;
 
 /// The memory that a notification takes beside its channel and payload, in bytes.
 const NOTIFICATION_OVERHEAD: usize = 128;
@@ -53,25 +52,6 @@ pub enum NotificationLoss {
     UnknownCommit,
     /// This gateway has lost its lease, so other gateways may have skipped it.
     LeaseLost,
-}
-
-/// The channels that one session listens on. Dropping the value leaves all of them.
-#[async_trait]
-pub trait Listener: Send + Sync {
-    /// Begins to listen. A notifying transaction is either visible to reads that begin after the call, or its notifications arrive in the inbox. After an
-    /// error or a cancellation the caller must call [`Listener::unlisten`].
-    async fn listen(&mut self, channel: &Key, wait: LockWait) -> Result<(), KvError>;
-    /// Stops listening. The channel's notifications that are still in the inbox are skipped.
-    fn unlisten(&mut self, channel: &Key);
-    /// Where the notifications arrive.
-    fn inbox(&self) -> &Arc<Inbox>;
-}
-
-/// Notifications whose transaction is about to commit. Dropping the value means that the outcome is unknown.
-#[async_trait]
-pub trait Publication: Send {
-    /// Delivers or withdraws the notifications, according to the result of the commit.
-    async fn finish(self: Box<Self>, outcome: &Result<Timestamp, KvError>);
 }
 
 /// Bytes that count against a node's queue until the value is dropped.

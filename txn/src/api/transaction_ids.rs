@@ -2,12 +2,11 @@
 
 use meridian_storage::Version;
 
-/// The cluster version from which gateways answer [`super::KvTxn::open_ids`].
+/// The cluster version from which gateways answer [`super::Txn::open_ids`].
 pub const OPEN_IDS: Version = Version::SPILLED_WRITES;
 
 /// The transactions whose writes a snapshot may lack. It has those of all others.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct OpenIds {
     /// The IDs below [`OpenIds::below`] that had not ended, in ascending order.
     pub open: Vec<u64>,

@@ -9,24 +9,24 @@
 //! `tests/model/src/absent_keys.rs` has the model.
 
 use meridian_clock::Timestamp;
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_replication::store::CLOSED_LAG;
 use meridian_storage::{Key, Version};
 
 use super::Txn;
-use crate::api::{Columns, Get, Got, KvError, KvTxn, Locking};
+use crate::api::{Columns, Get, Got, KvError, Locking};
 
 /// The commit of a larger statement validates its keys.
 const KEYS_MAX: usize = 64;
 
 impl Txn {
-    /// See `KvTxn::lock_absent`.
+    /// See `Txn::lock_absent`.
     pub(super) async fn lock_and_read(&mut self, keys: &[Key], lock: Locking) -> Result<Vec<Got>, KvError> {
         let is_small = keys.len() <= KEYS_MAX && self.bulk.is_none() && !self.guesses && self.forced_lock().is_none();
-        let applies = is_small && !self.strict() && self.gateway.router.all_know(Version::LARGE_CLUSTERS);
+        let applies = is_small && !self.is_strict() && self.gateway.router.all_know(Version::LARGE_CLUSTERS);
         let is_new = |key: &Key| self.reads.point(key).is_none() && !self.buffer.writes(key) && self.private_span(key).is_none();
         let new: Vec<Key> = keys.iter().filter(|key| is_new(key) && !self.new_storage.is_ingested(key)).cloned().collect();
-        let far: Vec<Key> = new.iter().filter(|key| applies && self.is_far(key)).cloned().collect();
+        let far: Vec<Key> = new.iter().filter(|key| applies && self.is_in_other_region(key)).cloned().collect();
         let get = |key: &Key, lock| Get { key: key.clone(), columns: Columns::Existence, lock };
         let gets = keys.iter().map(|key| get(key, Some(lock))).chain(far.iter().map(|key| get(key, None))).collect();
         let (at, insists) = (self.read_ts, std::mem::take(&mut self.insists));
@@ -36,7 +36,7 @@ impl Txn {
         got.truncate(keys.len());
         let position = self.buffer.position();
         self.packed.checked.extend(new.into_iter().map(|key| (position, key)));
-        let valid_at = if Mechanism::AbsentKeyValidation.is_off() { Timestamp::MAX } else { at };
+        let valid_at = if Control::AbsentKeyValidation.is_off() { Timestamp::MAX } else { at };
         for key in &far {
             if self.reads.absent_up_to(key, valid_at) {
                 self.absent_at = Some(self.absent_at.map_or(at, |earlier| earlier.min(at)));

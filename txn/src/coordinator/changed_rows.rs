@@ -18,7 +18,7 @@
 use std::pin::pin;
 
 use meridian_clock::Timestamp;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_clock::thresholds::PAGE_BYTES;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
@@ -40,7 +40,7 @@ pub(super) fn replacement_marker(key: &[u8]) -> Key {
 }
 
 impl Txn {
-    /// See `KvTxn::row_fate`. Sends nothing unless the key has changed after `since`.
+    /// See `Txn::row_fate`. Sends nothing unless the key has changed after `since`.
     pub(super) async fn fate_since(&mut self, key: &Key, since: Timestamp) -> Result<RowFate, KvError> {
         let newest = self.reads.point(key).and_then(|point| point.version).map(|(written, _)| written);
         if newest.is_some_and(|written| written <= since) {
@@ -65,7 +65,7 @@ impl Txn {
     /// The newest version of `key` that is no later than `until`. The read is not recorded.
     pub(super) async fn version_at(&mut self, key: Key, until: Timestamp) -> Result<PointReply, KvError> {
         let (router, header) = (self.gateway.router.clone(), Header::new(self.attempt, until));
-        self.waited(router.distance_of(&key));
+        self.also_waited(router.distance_of(&key));
         let get = |keys: Vec<Key>| Request::Get { gets: keys.into_iter().map(|key| PointGet { key, lock: None }).collect() };
         let keys = [key];
         let reply = match self.guarded(pin!(router.ask_all(&keys, &header, &get))).await?.into_iter().next() {
@@ -82,7 +82,7 @@ impl Txn {
         (written > self.read_ts).then_some(written)
     }
 
-    /// See `KvTxn::check_not_moved`.
+    /// See `Txn::check_not_moved`.
     pub(super) async fn check_locked_not_moved(&mut self, keys: &[Key]) -> Result<(), KvError> {
         let changed: Vec<Key> = keys.iter().filter(|key| self.changed_at(key).is_some()).cloned().collect();
         let newest = changed.iter().filter_map(|key| self.changed_at(key)).max();
@@ -98,10 +98,10 @@ impl Txn {
 
     /// R3: fails if the row of one of `keys` has moved after the snapshot and no later than `until`.
     async fn check_markers(&mut self, keys: &[Key], until: Timestamp) -> Result<(), KvError> {
-        let Some(first) = keys.first().filter(|_| !controls::off(Control::MovedRows)) else { return Ok(()) };
+        let Some(first) = keys.first().filter(|_| !Control::MovedRows.is_off()) else { return Ok(()) };
         let markers: Vec<Key> = keys.iter().map(|key| move_marker(key)).collect();
         let (router, header) = (self.gateway.router.clone(), Header::new(self.attempt, until));
-        self.waited(router.distance_of(first));
+        self.also_waited(router.distance_of(first));
         let get = |keys: Vec<Key>| Request::Get { gets: keys.into_iter().map(|key| PointGet { key, lock: None }).collect() };
         for response in self.guarded(pin!(router.ask_all(&markers, &header, &get))).await? {
             let Response::Points(replies) = response else { return Err(unexpected(&response)) };
@@ -121,7 +121,7 @@ impl Txn {
         let changed = |key: &&Key| !unchanged.contains(key) && !self.buffer.writes(key);
         let changed: Vec<Key> = in_snapshot.iter().filter(changed).cloned().collect();
         self.check_markers(&changed, reply.newest).await?;
-        if controls::off(Control::StatementSnapshot) {
+        if Control::StatementSnapshot.is_off() {
             return Ok(());
         }
         let in_snapshot: FxHashSet<Key> = in_snapshot.into_iter().collect();

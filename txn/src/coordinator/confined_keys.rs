@@ -4,7 +4,7 @@
 //! piece. So a transaction that writes under several confinements commits by its record alone, at a key that holds no value of a row. Pieces
 //! of confined rows are stored at such a key too.
 
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_replication::span_config::Wishes;
 use meridian_storage::Key;
 
@@ -28,10 +28,10 @@ impl Txn {
     /// The anchor of a commit whose record must not list its keys. `None`: all of them may be stored in the same places.
     pub(super) async fn detached_anchor(&self, writes: &[Write]) -> Result<Option<Key>, KvError> {
         let router = &self.gateway.router;
-        if writes.len() < 2 || !differ_in_confinement(&router.span_configs(), writes) || Mechanism::DetachedAnchors.is_off() {
+        if writes.len() < 2 || !differ_in_confinement(&router.span_configs(), writes) || Control::DetachedAnchors.is_off() {
             return Ok(None);
         }
-        let near = writes.iter().find(|write| !self.is_far(&write.key)).unwrap_or(&writes[0]);
+        let near = writes.iter().find(|write| !self.is_in_other_region(&write.key)).unwrap_or(&writes[0]);
         Box::pin(public_key_beside(router, &near.key)).await.map(Some)
     }
 

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_clock::sharded::Sharded;
 use meridian_clock::thresholds::COUNT_REQUESTS_IN_FLIGHT;
 use meridian_storage::Key;
@@ -116,7 +116,7 @@ impl CountQueues {
             drop(permit);
             return Ok(timeout_at(deadline, own).await.ok().and_then(Result::ok));
         };
-        let shares_sent = Mechanism::UnsentCounts.is_off();
+        let shares_sent = Control::UnsentCounts.is_off();
         let mut sent = std::pin::pin!(request(callers.len() as u64 * if shares_sent { 8 } else { 1 }));
         let answer = timeout(WAIT_MAX, &mut sent).await;
         // A request that is stuck does not hold up later ones.
@@ -143,7 +143,7 @@ mod tests {
     use std::sync::atomic::{AtomicI64, Ordering};
 
     use futures::future::{join, join_all};
-    use meridian_clock::controls::switch_off_mechanisms;
+    use meridian_clock::controls::switch_off;
     use tokio::time::sleep;
 
     use super::*;
@@ -169,7 +169,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_caller_shares_only_an_unsent_request() {
         assert!(a_late_caller_gets_a_later_number().await);
-        let _off = switch_off_mechanisms(&[Mechanism::UnsentCounts]);
+        let _off = switch_off(&[Control::UnsentCounts]);
         assert!(!a_late_caller_gets_a_later_number().await);
     }
 }

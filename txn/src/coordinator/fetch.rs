@@ -6,7 +6,7 @@ use std::pin::pin;
 use bytes::Bytes;
 use futures::future::join_all;
 use meridian_clock::Timestamp;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_clock::heavy;
 use meridian_clock::thresholds::{PAGE_BYTES, SPILLED_PAGE_INTENTS};
 use meridian_storage::mvcc::Direction;
@@ -233,7 +233,7 @@ impl Txn {
         let wait = LockWait::Block(Some(std::time::Duration::ZERO));
         let point = PointGet { key: get.key.clone(), lock: get.lock.map(|lock| Locking { wait, ..lock }) };
         let reply = self.gateway.router.leaseholders().point_without_waiting(&state, &self.header(), &point)?;
-        if reply.skipped || self.strict() && reply.version.is_some_and(|(ts, _)| ts > self.read_ts) {
+        if reply.skipped || self.is_strict() && reply.version.is_some_and(|(ts, _)| ts > self.read_ts) {
             return None;
         }
         state.asked_at(self.client_node(), &get.key);
@@ -283,7 +283,7 @@ impl Txn {
                     return Err(changed_before_lock(key));
                 }
                 self.reads.plain(key, &want.columns, reply.version, reply.value.as_ref(), self.read_ts);
-            } else if self.insists && !controls::off(Control::ConstraintPointReads) {
+            } else if self.insists && !Control::ConstraintPointReads.is_off() {
                 let (columns, digest) = (want.columns.clone(), digest::point(reply.value.as_ref(), &want.columns));
                 let read = PointRead { key: key.clone(), version: reply.version, columns, digest, valid_at: self.read_ts };
                 self.reads.insisted.add_point(self.buffer.position(), read);
@@ -303,14 +303,14 @@ impl Txn {
             }
             *moved_to = (*moved_to).max(at);
         }
-        let columns = if self.strict() { want.columns.clone() } else { kept_still(keeps) };
+        let columns = if self.is_strict() { want.columns.clone() } else { kept_still(keeps) };
         let check = if reference && !self.unbroken_locks { LockCheck::Reference } else { self.check_for(want.explicit) };
         let lock = self.granted(key, keeps, reply.hint, check);
         if keeps == LockStrength::KeyShare && reply.value.is_none() && key[..] >= *super::spill::TABLES_START && !self.unbroken_locks {
             self.packed.missed.push(key.clone());
         }
         // KEY SHARE does not keep an insert out, so at the weaker levels it protects nothing where there is no row.
-        let protects = self.strict() || keeps > LockStrength::KeyShare || reply.value.is_some() || self.lock_on(key).is_some();
+        let protects = self.is_strict() || keeps > LockStrength::KeyShare || reply.value.is_some() || self.lock_on(key).is_some();
         if !protects {
             // Never validated: it only tells the statement that the row was deleted after its snapshot (R3).
             if at > self.read_ts {
@@ -335,7 +335,7 @@ impl Txn {
 
     /// The snapshot moves up to a version that was read under a lock; earlier reads are validated there.
     pub(super) async fn move_to(&mut self, ts: Timestamp) -> Result<(), KvError> {
-        if ts <= self.read_ts || !self.strict() {
+        if ts <= self.read_ts || !self.is_strict() {
             return Ok(());
         }
         if self.pinned {
@@ -656,7 +656,7 @@ impl Txn {
             *moved_to = (*moved_to).max(reply.newest);
         }
         let Some(Locking { strength, .. }) = part.lock.filter(|_| !reply.locked.is_empty()) else { return Ok(reply.rows) };
-        let columns = if self.strict() { Columns::All } else { kept_still(strength) };
+        let columns = if self.is_strict() { Columns::All } else { kept_still(strength) };
         let lock = self.granted(&part.span.start, strength, reply.hint, check);
         for row in reply.locked {
             if row.version.0 > self.read_ts {

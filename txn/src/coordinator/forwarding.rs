@@ -1,4 +1,4 @@
-//! Transactions that run at another node than their client's: which node that should be (`KvTxn::probe_leaseholder`), and whose they are (`KvTxn::run_for`).
+//! Transactions that run at another node than their client's: which node that should be (`Txn::probe_leaseholder`), and whose they are (`Txn::run_for`).
 
 use meridian_replication::api::NodeId;
 use meridian_storage::Key;
@@ -46,7 +46,7 @@ impl Txn {
         self.probe = Probe::Off;
         let route = router.confirmed_route(key).await;
         let route = self.settle(route)?;
-        self.waited(route.looked_up);
+        self.also_waited(route.looked_up);
         let Some(node) = router.reachable_leaseholder(&route) else { return Ok(()) };
         self.probe = Probe::Found(node);
         self.settle(Err(RetryCause::ReadChanged.at(key.clone())))

@@ -44,8 +44,8 @@ fn not_running() -> KvError {
 }
 
 impl Txn {
-    /// See `KvTxn::can_ingest`.
-    pub(super) fn may_ingest(&self, prefix: &Key) -> bool {
+    /// Whether new storage can be loaded without intents: it has not been read or written, and no newer savepoint is open.
+    pub fn can_ingest(&self, prefix: &Key) -> bool {
         let is_unused = self.new_storage.unread.get(prefix).is_some_and(|declared| *declared >= self.buffer.last_savepoint());
         let is_writable = self.state == State::Open && !self.options.read_only && !self.only_reads && self.options.as_of.is_none();
         let is_supported = self.gateway.router.all_know(Version::LARGE_CLUSTERS) && self.can_spill();
@@ -53,16 +53,16 @@ impl Txn {
     }
 
     pub(super) async fn begin_load(&mut self, prefix: &Key) -> Result<(), KvError> {
-        if !self.may_ingest(prefix) {
+        if !self.can_ingest(prefix) {
             return Err(KvError::Internal("this storage cannot be ingested".into()));
         }
         self.new_storage.unread.remove(prefix);
         // It commits like any large transaction, whose validation readers cannot outrun.
         self.spilling(prefix);
         let (gateway, record) = (self.gateway.clone(), storage_owners::record_key(prefix));
-        self.waited(gateway.router.distance_of(&record));
+        self.also_waited(gateway.router.distance_of(&record));
         let owner = gateway.record_owner(prefix, self.attempt).await?;
-        self.buffer_write(record, None, Expect::AsRead)?;
+        self.write(record, None, Expect::AsRead)?;
         let batches = Batches { in_flight: VecDeque::new(), range_bytes: 0, has_own_range: false, failure: None };
         self.new_storage
             .loads

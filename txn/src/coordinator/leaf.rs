@@ -14,7 +14,7 @@ use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, try_join_all};
 use meridian_clock::Timestamp;
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_replication::api::NodeId;
 use meridian_storage::{Key, Span};
 use serde::{Deserialize, Serialize};
@@ -50,7 +50,7 @@ impl Txn {
     pub(crate) fn begin_leaf(gateway: Arc<Gateway>, state: &[u8]) -> Result<Txn, KvError> {
         let LeafState { header, records_reads } = postcard::from_bytes(state).map_err(malformed)?;
         let now = snapshot(&gateway.clock);
-        let at = if Mechanism::LeafSnapshot.is_off() { now } else { header.read_ts };
+        let at = if Control::LeafSnapshot.is_off() { now } else { header.read_ts };
         let (options, open) =
             (TxnOptions { isolation: Isolation::Serializable, ..TxnOptions::default() }, gateway.protection.open(at, now));
         let mut leaf = Txn::new(gateway, options, header.attempt, at, Some(open));
@@ -65,15 +65,16 @@ impl Txn {
         }
         let router = self.gateway.router.clone();
         let routes = try_join_all(parts.iter().map(|part| leaseholder_route(&router, &part.start)).collect::<Vec<_>>()).await?;
-        self.waited(routes.iter().flatten().fold(Trips::default(), |longest, route| longest.beside(route.looked_up)));
+        self.also_waited(routes.iter().flatten().fold(Trips::default(), |longest, route| longest.beside(route.looked_up)));
         // The gateway finds a way to a leaseholder that it cannot reach directly.
         let nodes = routes.into_iter().map(|route| route.map(|route| router.reachable_leaseholder(&route).unwrap_or(router.node)));
         Ok(parts.into_iter().zip(nodes).collect())
     }
 
-    pub(super) fn state_for_leaf(&mut self, spans: &[Span]) -> Option<Bytes> {
+    /// What [`Kv::begin_leaf`](super::Kv::begin_leaf) needs to scan `spans` for the present statement. `None`: only this transaction can scan them.
+    pub fn leaf_state(&mut self, spans: &[Span]) -> Option<Bytes> {
         let has_special_reads = self.insists || self.present.is_some() || self.probe == Probe::On;
-        let are_plain = spans.iter().all(|span| self.is_plain(span)) || Mechanism::LeafOwnWrites.is_off();
+        let are_plain = spans.iter().all(|span| self.is_plain(span)) || Control::LeafOwnWrites.is_off();
         let has_ingested = spans.iter().any(|span| self.new_storage.is_ingested(&span.start));
         if has_special_reads || !are_plain || has_ingested || self.check_open().is_err() {
             return None;
@@ -88,23 +89,25 @@ impl Txn {
         let distances: Vec<Trips> = nodes.iter().filter(|node| **node != router.node).map(|node| router.distance_to(*node)).collect();
         self.stats.remote_batches += distances.len() as u64;
         self.stats.local_batches += (nodes.len() - distances.len()) as u64;
-        self.waited(distances.into_iter().fold(Trips::default(), Trips::beside));
+        self.also_waited(distances.into_iter().fold(Trips::default(), Trips::beside));
         let outcome = self.guarded(pin!(work.map(Ok))).await;
         // What the leaves have seen is not known yet.
         let outcome = if outcome.is_ok() { Box::pin(self.validate_overlaid_rows()).await } else { outcome };
         self.settle(outcome)
     }
 
-    pub(super) fn encode_leaf_reads(&self) -> Result<Bytes, KvError> {
+    /// What a leaf has read, for [`Txn::add_leaf_reads`].
+    pub fn leaf_reads(&self) -> Result<Bytes, KvError> {
         let reads = LeafReads { spans: self.reads.span_reads().to_vec(), newest: self.seen };
         postcard::to_stdvec(&reads).map(Bytes::from).map_err(malformed)
     }
 
-    pub(super) fn merge_leaf_reads(&mut self, reads: &[u8]) -> Result<(), KvError> {
+    /// Makes the reads of a leaf those of this transaction. Call it before any row of the leaf is used, and before the next read.
+    pub fn add_leaf_reads(&mut self, reads: &[u8]) -> Result<(), KvError> {
         let LeafReads { spans, newest } = postcard::from_bytes(reads).map_err(malformed)?;
         self.seen = self.seen.max(newest);
         self.long_reads |= !spans.is_empty();
-        spans.into_iter().filter(|_| !Mechanism::LeafReads.is_off()).for_each(|read| self.reads.span(read));
+        spans.into_iter().filter(|_| !Control::LeafReads.is_off()).for_each(|read| self.reads.span(read));
         self.check_snapshot()
     }
 }

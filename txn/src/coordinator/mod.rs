@@ -11,7 +11,7 @@
 //!
 //! | | |
 //! |---|---|
-//! | `kv_txn` | the entry points |
+//! | `interface` | the methods that SQL calls |
 //! | `buffer`, `bulk` | writes and savepoints; intents of a bulk load, written early |
 //! | `spill`, `spilled_reads` | writes and locks that outgrow memory, as intents; reading them back |
 //! | `page_writes` | pages of a large UPDATE or DELETE, locked and written in one request |
@@ -53,7 +53,7 @@ mod forget;
 mod forwarding;
 mod held_snapshots;
 mod ingest;
-mod kv_txn;
+mod interface;
 mod leaf;
 mod new_storage;
 pub(crate) mod notifications;
@@ -85,9 +85,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
-use async_trait::async_trait;
 use bytes::Bytes;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_clock::heavy::{self, Stay};
 use meridian_clock::memory::{Charge, Level};
 use meridian_clock::trace::{self, SpanKind};
@@ -100,8 +99,8 @@ use smallvec::SmallVec;
 use tokio::time::Instant;
 
 use crate::api::{
-    CountRule, Expect, Get, Got, Isolation, Known, KvError, KvTxn, LockCover, LockStrength, LockWait, Locking, OpenIds, Page, Savepoint,
-    Scan, StatementState, Trips, TxnOptions, TxnStats, View,
+    CountRule, Expect, Get, Got, Isolation, Known, KvError, LockStrength, LockWait, Locking, OpenIds, Page, Savepoint, Scan, TxnOptions,
+    TxnStats, View,
 };
 use crate::attempt;
 use crate::config::Config;
@@ -112,11 +111,13 @@ use buffer::WriteBuffer;
 use bulk::Bulk;
 use fetch::LockedRows;
 use forwarding::Probe;
+pub use interface::StatementState;
 use notifications::Notifications;
 use object_locks::GatewayLocks;
 use optimistic_check::PendingCheck;
 use reads::ReadSet;
-pub(crate) use session_locks::{Locks, OwnersLease};
+pub(crate) use session_locks::OwnersLease;
+pub use session_locks::SessionLocks;
 use snapshot_reads::SnapshotReads;
 pub(crate) use waits::Waits;
 
@@ -155,7 +156,7 @@ pub(crate) struct Gateway {
 impl Gateway {
     /// T3: waits until the clock has certainly passed `depends_on`.
     pub(crate) async fn wait_past(&self, depends_on: Timestamp) {
-        if controls::off(Control::ReplyRule) || self.clock.now().earliest > depends_on {
+        if Control::ReplyRule.is_off() || self.clock.now().earliest > depends_on {
             return;
         }
         let since = Instant::now();
@@ -175,15 +176,21 @@ enum State {
     Done,
 }
 
-/// A transaction.
-pub(crate) struct Txn {
+/// A transaction at its gateway. Dropping it unfinished rolls it back.
+///
+/// Reads overlay the transaction's own buffered writes up to the last [`Txn::begin_statement`], so that a statement does not see
+/// its own effects; locking reads overlay all of them.
+///
+/// After an error other than `LockNotAvailable`, `LockTimeout`, `KeyExists` from a locking read, or `Program`, only `rollback` and `restart` are
+/// allowed, and `rollback_to` if the commit has not begun: the transaction goes on from the mark, with the locks and the reads it has.
+pub struct Txn {
     gateway: Arc<Gateway>,
     options: TxnOptions,
     /// Begun first; kept over restarts, so that a victim of a deadlock does not stay the youngest.
     started: Timestamp,
     attempt: AttemptId,
     restarts: u32,
-    /// [`KvTxn::accesses`].
+    /// [`Txn::accesses`].
     accesses: u64,
     /// A statement of this attempt began while it held locks.
     continued_under_locks: bool,
@@ -205,7 +212,7 @@ pub(crate) struct Txn {
     snapshot_reads: SnapshotReads,
     overlaid: overlaid_rows::OverlaidRows,
     prefetched: Option<Box<prefetched_rows::PrefetchedRows>>,
-    /// [`KvTxn::declare_private`]: the end of each span by its start.
+    /// [`Txn::declare_private`]: the end of each span by its start.
     private_spans: std::collections::BTreeMap<Key, Key>,
     new_storage: new_storage::NewStorage,
     packed: packed_keys::PackedKeys,
@@ -217,34 +224,34 @@ pub(crate) struct Txn {
     far_delay: Option<std::time::Duration>,
     /// Counts the calls of `begin_statement`.
     statement: u32,
-    /// [`KvTxn::end_snapshot`] has lowered the isolation level of this attempt.
+    /// [`Txn::end_snapshot`] has lowered the isolation level of this attempt.
     snapshot_ended: bool,
     /// No client waits for it.
     background: bool,
     /// G3: the epoch of the gateway in which the transaction must commit.
     lease_epoch: Option<u64>,
-    /// [`KvTxn::take_id`].
+    /// [`Txn::take_id`].
     id: Option<Box<transaction_ids::IdEntry>>,
-    /// [`KvTxn::presume`].
+    /// [`Txn::presume`].
     presumed: Option<PendingCheck>,
     /// Something that was presumed in this attempt has turned out to be wrong.
     presumed_wrongly: bool,
-    /// [`KvTxn::guess`].
+    /// [`Txn::guess`].
     guesses: bool,
     /// How many rows the transaction has used without having them confirmed.
     guessed: usize,
     probe: Probe,
-    /// [`KvTxn::run_for`].
+    /// [`Txn::run_for`].
     origin: Option<NodeId>,
-    /// [`KvTxn::only_reads`].
+    /// [`Txn::only_reads`].
     only_reads: bool,
-    /// [`KvTxn::glance`].
+    /// [`Txn::glance`].
     glances: bool,
-    /// [`KvTxn::pin_snapshot`].
+    /// [`Txn::pin_snapshot`].
     pinned: bool,
-    /// [`KvTxn::insist`].
+    /// [`Txn::insist`].
     insists: bool,
-    /// [`KvTxn::scan_present`]: where requests read instead of at `read_ts`.
+    /// [`Txn::scan_present`]: where requests read instead of at `read_ts`.
     present: Option<Timestamp>,
     /// Some of the reads took long, so that validating them may, too.
     long_reads: bool,
@@ -255,7 +262,7 @@ pub(crate) struct Txn {
     seen: Timestamp,
     /// The least timestamp at which a commit would not be pushed, as leaseholders said when they gave a lock.
     hint: Timestamp,
-    /// [`KvTxn::require_unbroken_locks`].
+    /// [`Txn::require_unbroken_locks`].
     unbroken_locks: bool,
     /// The lock requests since the first savepoint, each with the position of the write buffer.
     lock_log: Vec<(u64, row_locks::Logged)>,
@@ -263,11 +270,11 @@ pub(crate) struct Txn {
     lock_requested: Timestamp,
     /// R2: the previous holders of this transaction's locks have committed below this.
     previous_holders: Timestamp,
-    /// [`KvTxn::has_lock_closed_ahead`].
+    /// [`Txn::has_lock_closed_ahead`].
     has_lock_closed_ahead: bool,
-    /// The commit must not lie below this ([`KvTxn::locked_by_others`], G4, G5).
+    /// The commit must not lie below this ([`Txn::locked_by_others`], G4, G5).
     commit_floor: Timestamp,
-    /// [`KvTxn::require_session_locks`].
+    /// [`Txn::require_session_locks`].
     session_locks: Option<u64>,
     state: State,
     stats: TxnStats,
@@ -277,7 +284,7 @@ pub(crate) struct Txn {
 }
 
 impl Txn {
-    pub fn begin(gateway: Arc<Gateway>, options: TxnOptions) -> Self {
+    pub(crate) fn begin(gateway: Arc<Gateway>, options: TxnOptions) -> Self {
         let now = snapshot(&gateway.clock);
         let attempt = next_attempt(&gateway, now);
         let open = gateway.protection.open(options.as_of.unwrap_or(now), now);
@@ -356,17 +363,18 @@ impl Txn {
 
     /// A snapshot of the present. T3: what an earlier statement has seen, it has too.
     fn statement_snapshot(&self) -> Timestamp {
-        let previous_holders = if controls::off(Control::SnapshotAfterLock) { Timestamp::ZERO } else { self.previous_holders };
+        let previous_holders = if Control::SnapshotAfterLock.is_off() { Timestamp::ZERO } else { self.previous_holders };
         snapshot(&self.gateway.clock).max(self.seen).max(previous_holders)
     }
 
-    fn strict(&self) -> bool {
+    /// Whether plain reads are proof of what they saw, up to the commit. Otherwise only those under a lock are.
+    pub fn is_strict(&self) -> bool {
         self.options.isolation == Isolation::Serializable
     }
 
     /// Whether reads are recorded at all: nothing is ever validated in a transaction that cannot write, or at the weaker levels.
     fn records_reads(&self) -> bool {
-        self.strict() && !self.options.read_only && !self.only_reads && !self.glances && self.options.as_of.is_none()
+        self.is_strict() && !self.options.read_only && !self.only_reads && !self.glances && self.options.as_of.is_none()
     }
 
     /// C9: from the second restart on a strict transaction locks what it reads.
@@ -440,7 +448,7 @@ impl Txn {
     }
 
     fn count(&mut self, route: &Route) {
-        self.waited(route.looked_up);
+        self.also_waited(route.looked_up);
         self.count_range(route.range, route.is_local());
     }
 
@@ -523,7 +531,8 @@ impl Txn {
         outcome
     }
 
-    fn buffer_write(&mut self, key: Key, value: Option<Bytes>, expect: Expect) -> Result<(), KvError> {
+    /// Buffers a write; without a value the key is deleted. Nothing is sent before the commit or a spill.
+    pub fn write(&mut self, key: Key, value: Option<Bytes>, expect: Expect) -> Result<(), KvError> {
         self.accesses += 1;
         let bytes = key.len() + value.as_ref().map_or(0, Bytes::len);
         check_size(bytes)?;
@@ -587,7 +596,7 @@ fn check_size(bytes: usize) -> Result<(), KvError> {
 /// T1: what was answered before lies below this, whichever node answered.
 fn snapshot(clock: &Clock) -> Timestamp {
     let now = clock.now();
-    if controls::off(Control::StartAtLatest) { now.earliest } else { now.latest }
+    if Control::StartAtLatest.is_off() { now.earliest } else { now.latest }
 }
 
 fn next_attempt(gateway: &Gateway, started: Timestamp) -> AttemptId {

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use meridian_clock::Timestamp;
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_storage::{Key, Span};
 
 use super::ingest::Batches;
@@ -62,7 +62,7 @@ impl NewStorage {
     /// Y5: the version that the commit must find, if `key` is that of an owner record.
     pub fn owner_version(&self, key: &[u8]) -> Option<VersionId> {
         let load = self.loads.get(storage_owners::recorded_prefix(key)?)?;
-        (!Mechanism::StorageOwner.is_off()).then_some(load.owner)
+        (!Control::StorageOwner.is_off()).then_some(load.owner)
     }
 
     /// The write buffer takes back the deletes of the owner records, so cleanup gets these rows.
@@ -77,7 +77,7 @@ impl Txn {
     pub(super) fn ingested_header(&self, key: &[u8], all: bool) -> Option<Header> {
         let (_, load) = longest_prefix(&self.new_storage.loads, key)?;
         let read_ts = if all || load.seq <= self.buffer.statement { load.highest } else { load.owner.0 };
-        Some(if Mechanism::IngestedReads.is_off() { self.header() } else { Header::new(self.attempt, read_ts) })
+        Some(if Control::IngestedReads.is_off() { self.header() } else { Header::new(self.attempt, read_ts) })
     }
 
     /// The header for a plain read of `key`.

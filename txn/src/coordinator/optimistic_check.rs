@@ -67,7 +67,7 @@ impl Txn {
     pub(super) async fn confirm_now(&mut self) -> Result<bool, KvError> {
         let Some(presumed) = self.presumed.take() else { return Ok(true) };
         let (response, trips) = presumed.answer.await.map_err(|_| KvError::Unavailable("the node is stopping".into()))??;
-        self.waited(presumed.before.and(trips).since(self.stats.trips));
+        self.also_waited(presumed.before.and(trips).since(self.stats.trips));
         let Response::Points(mut replies) = response else { return Err(unexpected(&response)) };
         let Some(reply) = replies.pop() else { return Err(KvError::Internal("a point read without an answer".into())) };
         self.seen = self.seen.max(reply.version.map_or(Timestamp::ZERO, |(ts, _)| ts));

@@ -8,12 +8,12 @@
 //! ```
 //! **Why it is safe.** Such a read counts as valid at no time at all. So the commit writes the row only over that very version (C4), and validates
 //! everything else that was read (C3). If there is nothing to write, it validates at the snapshot. Until then no result may be shown and no error
-//! believed ([`KvTxn::has_guessed`]): the transaction begins again and asks.
+//! believed ([`Txn::has_guessed`]): the transaction begins again and asks.
 //!
 //! A wrong guess costs a trip. So nothing is guessed where rows change often, unless this gateway made the last change (`own_writes`). A transaction that finds its row locked begins again and waits for the lock
 //! in the ordinary way, with a timeout, and can be cancelled.
 //!
-//! [`KvTxn::has_guessed`]: crate::api::KvTxn::has_guessed
+//! [`Txn::has_guessed`]: crate::api::Txn::has_guessed
 
 use std::time::Duration;
 
@@ -76,19 +76,19 @@ impl Txn {
         // Rows that it has laid early may not have come here yet.
         let lays = self.bulk.is_some() || self.wrote_bulk;
         // At READ COMMITTED plain reads must agree with each other at the snapshot, and only a lock reads the newest version.
-        let is_validated = self.records_reads() || !self.strict() && lock.is_some() && !self.unbroken_locks;
+        let is_validated = self.records_reads() || !self.is_strict() && lock.is_some() && !self.unbroken_locks;
         writes && !lays && is_validated && self.reads.point(key).is_none() && !self.buffer.writes(key)
     }
 
-    /// Within a region a trip is not worth being wrong, and what is closed here is read here.
-    pub(super) fn is_far(&self, key: &Key) -> bool {
+    /// Whether another region leads `key`, as far as this gateway knows, and no replica here can answer for it.
+    pub fn is_in_other_region(&self, key: &Key) -> bool {
         let router = &self.gateway.router;
         router.distance_of(key).regions > 0 && !router.is_closed_here(key, self.read_ts)
     }
 
     /// What the replica on this node has of keys that are led in another region, or one on another node of this region.
     async fn look_around(&mut self, keys: &[&Key]) -> Option<Vec<Option<Version>>> {
-        if self.guessed + keys.len() > ROWS_MAX || !keys.iter().all(|key| self.is_far(key)) {
+        if self.guessed + keys.len() > ROWS_MAX || !keys.iter().all(|key| self.is_in_other_region(key)) {
             return None;
         }
         let settled = self.read_ts.minus(self.gateway.config.settled_after);
@@ -109,7 +109,7 @@ impl Txn {
         if !self.guesses || self.stats.trips.regions == 0 || writes.len() > ROWS_MAX {
             return;
         }
-        for write in writes.iter().filter(|write| self.is_far(&write.key)) {
+        for write in writes.iter().filter(|write| self.is_in_other_region(&write.key)) {
             self.gateway.own_writes.put(&write.key, Version { ts: at, writer: self.attempt, value: write.value.clone() });
         }
     }
@@ -124,7 +124,7 @@ impl Txn {
         let header = Header::new(self.attempt, self.read_ts.minus(CLOSED_SINCE));
         let request = Request::Get { gets: keys.iter().map(|key| PointGet { key: (*key).clone(), lock: None }).collect() };
         let answer = timeout(NEARBY, router.read_in_region(&route, &header, &request)).await.ok()??;
-        self.waited(Trips { nodes: 1, regions: 0 });
+        self.also_waited(Trips { nodes: 1, regions: 0 });
         let Response::Points(replies) = answer else { return None };
         let version = |reply: PointReply| reply.version.map(|(ts, writer)| Version { ts, writer, value: reply.value });
         (replies.len() == keys.len()).then(|| replies.into_iter().map(version).collect())

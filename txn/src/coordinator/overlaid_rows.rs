@@ -6,7 +6,7 @@
 //! **(R7) A READ COMMITTED statement that reads a buffered write, and a version from after its transaction began, validates the row under that write.**
 //! A transaction that took over a lost lock has committed after the loss, so older versions need no check.
 
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_storage::{Key, Span};
 
 use super::Txn;
@@ -27,7 +27,7 @@ impl Txn {
     }
 
     fn has_changing_snapshots(&self) -> bool {
-        self.options.isolation == Isolation::ReadCommitted && !self.locked.is_empty() && !Mechanism::OverlaidRows.is_off()
+        self.options.isolation == Isolation::ReadCommitted && !self.locked.is_empty() && !Control::OverlaidRows.is_off()
     }
 
     pub(super) fn forget_overlaid_rows(&mut self) {

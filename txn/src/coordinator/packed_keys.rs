@@ -5,7 +5,7 @@
 //! of the same value waits for that row.
 
 use meridian_clock::Timestamp;
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_clock::memory::Charge;
 use meridian_storage::Key;
 
@@ -83,7 +83,7 @@ impl Txn {
         checked.retain(|(_, key)| self.is_locked_without_row(key));
         for run in checked.chunk_by(|a, b| a.0 == b.0).flat_map(|keys| keys.chunks(RUN_KEYS)) {
             let bytes = pack(run.iter().map(|(_, key)| key.clone()).collect()).map_err(internal)?;
-            let valid_at = if Mechanism::AbsentKeyValidation.is_off() { Timestamp::MAX } else { Timestamp::ZERO.next() };
+            let valid_at = if Control::AbsentKeyValidation.is_off() { Timestamp::MAX } else { Timestamp::ZERO.next() };
             self.packed.runs.push(Run { position: run[0].0, valid_at, bytes });
         }
         let bytes = self.packed.runs.iter().map(|run| run.bytes.len() + size_of::<Run>()).sum();
@@ -95,7 +95,7 @@ impl Txn {
         keys.retain(is_needless);
         keys.extend(checked.into_iter().map(|(_, key)| key));
         self.release_for_good(&keys).await;
-        if self.strict() {
+        if self.is_strict() {
             // These reads still count. They can be merged into spans once they are known to hold at the snapshot.
             self.validate(self.reads.to_validate(self.read_ts, &|_| false, false, false), self.read_ts).await?;
             self.reads.make_room();

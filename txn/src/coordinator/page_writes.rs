@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use meridian_clock::Timestamp;
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_storage::{Key, Span, Version};
 
 use super::bulk::{Landed, send_all};
@@ -36,8 +36,8 @@ fn no_page() -> KvError {
 }
 
 impl Txn {
-    /// See `KvTxn::can_write_pages`.
-    pub(super) fn may_write_pages(&self, span: &Span) -> bool {
+    /// Whether the rows of `span` can be changed with [`Txn::write_page`]: the transaction has not written there.
+    pub fn can_write_pages(&self, span: &Span) -> bool {
         let has_special_reads = self.insists || self.guessed > 0 || self.present.is_some() || self.new_storage.is_ingested(&span.start);
         let is_supported = self.state == State::Open && self.can_spill() && self.gateway.router.all_know(Version::LARGE_CLUSTERS);
         is_supported && !has_special_reads && self.is_plain(span) && !self.has_written_in(span)
@@ -110,7 +110,7 @@ async fn send_page(router: &Router, header: &Header, page: PageWrite, strength: 
     if let Ok(Response::Pushed(at)) = router.send(&route, header, request).await {
         return Ok(Some(at));
     }
-    let Some(first) = first.filter(|_| !Mechanism::PageFence.is_off()) else { return Ok(None) };
+    let Some(first) = first.filter(|_| !Control::PageFence.is_off()) else { return Ok(None) };
     let fence = fence_key(&first, header);
     send_all(router, header, vec![fence.clone()], |key| key, &|_| Request::FencePage { anchor: anchor.clone(), key: fence.clone() })
         .await?;

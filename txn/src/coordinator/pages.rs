@@ -3,7 +3,7 @@
 //! Three callers have different needs:
 //!
 //! * A lookup join asks for a few rows each of hundreds of spans. Those of one range travel in one request, instead of a round each.
-//! * An aggregation over a large table asks for a few long parts of one span ([`Txn::parts_of`]). Each part is a task of its own, so that as many cores
+//! * An aggregation over a large table asks for a few long parts of one span ([`Txn::scan_parts`]). Each part is a task of its own, so that as many cores
 //!   read as there are parts.
 //! * A scan of ranges that other nodes lead asks for a part of each ([`Txn::ranges_of`]). All of them read at the same time, and share one trip.
 //!
@@ -28,8 +28,9 @@ use meridian_clock::{Timestamp, heavy, stop, trace};
 use meridian_storage::disk_reads::DiskReads;
 
 impl Txn {
-    /// See `KvTxn::scan_parts`.
-    pub(super) fn parts_of(&self, span: &Span) -> Vec<Span> {
+    /// Parts of a span that are worth reading by one [`Txn::scan_many`], in order; the span alone if it is to be read in one piece. For scans without
+    /// a lock or a limit of rows, of many rows.
+    pub fn scan_parts(&self, span: &Span) -> Vec<Span> {
         let tasks = self.gateway.config.scan_tasks;
         let router = &self.gateway.router;
         let here = router.route_now(&span.start).filter(|route| route.is_local() && route.span.covers(span));
@@ -45,8 +46,8 @@ impl Txn {
         parts
     }
 
-    /// See `KvTxn::scan_pieces`.
-    pub(super) fn pieces_of(&self, span: &Span, pieces: usize) -> Vec<Span> {
+    /// About so many pieces of a span, in order, each to be read by a scan of its own; the span alone if it had better be read in one piece. As for [`Txn::scan_parts`].
+    pub fn scan_pieces(&self, span: &Span, pieces: usize) -> Vec<Span> {
         let (router, mut ranges, mut left) = (&self.gateway.router, Vec::new(), span.clone());
         while !left.is_empty() && self.is_plain(span) {
             let here = router.route_now(&left.start).filter(Route::is_local);
@@ -70,8 +71,9 @@ impl Txn {
         found
     }
 
-    /// See `KvTxn::is_elsewhere`.
-    pub(super) fn is_led_elsewhere(&self, span: &Span) -> bool {
+    /// Whether other nodes serve some of a span, and would answer a scan without a lock all by themselves. Then each request is a trip, and those of one
+    /// [`Txn::scan_many`] share it.
+    pub fn is_elsewhere(&self, span: &Span) -> bool {
         let mut from = span.start.clone();
         while from < span.end {
             match self.gateway.router.leaseholders().serving(&from).map(|state| span_of(&state).end) {
@@ -82,12 +84,12 @@ impl Txn {
         false
     }
 
-    /// See `KvTxn::scan_ranges`.
+    /// See `Txn::scan_ranges`.
     pub(super) async fn ranges_of(&mut self, mut left: Span, most: usize) -> Result<Vec<Span>, KvError> {
         let (mut parts, mut routes) = (Vec::new(), ReadAhead::default());
         while parts.len() + 1 < most {
             let Route { span: Span { end, .. }, looked_up, .. } = routes.route(&self.gateway.router, &left.start).await?;
-            self.waited(looked_up);
+            self.also_waited(looked_up);
             if end <= left.start || end >= left.end {
                 break;
             }
@@ -172,7 +174,7 @@ impl Txn {
             if whole.is_none() && self.is_plain(&scan.span) {
                 // The route has not been used yet. It is looked up here, so that its range can be asked together with the others.
                 let looked_up = self.gateway.router.route(&scan.span.start).await?.looked_up;
-                self.waited(looked_up);
+                self.also_waited(looked_up);
                 whole = self.whole(scan);
             }
             let Some((route, request)) = whole else { continue };

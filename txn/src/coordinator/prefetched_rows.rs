@@ -1,4 +1,4 @@
-//! Rows that another region has sent along with their index entries (`KvTxn::prefetch_rows`).
+//! Rows that another region has sent along with their index entries (`Txn::prefetch_rows`).
 //!
 //! Their leaseholders have read them at the transaction's snapshot (C2). A row enters the read set only when the statement asks for it.
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use meridian_clock::Timestamp;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_clock::thresholds::{EXACT_READS, MERGED_READ_SPANS};
 use meridian_storage::key::INDEX_PREFIX_BYTES;
 use meridian_storage::mvcc::{AttemptId, Direction};
@@ -397,7 +397,7 @@ impl ReadSet {
     /// The reads to validate at `at`. `written`: keys whose landing checks them itself (C4). `locked`: whether locked reads count (at commit they
     /// do, C3; while the transaction runs their lock keeps them). `checks_locks`: the locks are checked as well (R1).
     pub fn to_validate(&self, at: Timestamp, written: &dyn Fn(&[u8]) -> bool, locked: bool, checks_locks: bool) -> Reads {
-        let locked = locked && !controls::off(Control::LockValidation);
+        let locked = locked && !Control::LockValidation.is_off();
         let relied = self.relied.iter().filter(|(_, r)| r.valid_at < at).map(|(key, r)| PointRead {
             key: key.clone(),
             // Which version it was nobody has seen: no version has this name, so that a row is compared by value.

@@ -40,8 +40,10 @@ impl Txn {
         (self.gateway.config.proposal_bytes_max / CHUNKS_AT_ONCE).clamp(1, CHUNK_BYTES_MAX)
     }
 
-    /// See `KvTxn::record_change`.
-    pub(super) fn append_record(&mut self, row: &Key, placement: Option<u64>, header: &Bytes, body: &[u8]) -> Result<(), KvError> {
+    /// Appends a record for change streams. Savepoints and [`Txn::spill`] apply to it. Equal headers are stored once.
+    ///
+    /// With a `placement`, the record stays in the range of `row`, or of another row with the same placement. Only from cluster version 10 on.
+    pub fn record_change(&mut self, row: &Key, placement: Option<u64>, header: &Bytes, body: &[u8]) -> Result<(), KvError> {
         self.accesses += 1;
         self.check_open()?;
         if self.options.read_only || self.only_reads || self.options.as_of.is_some() {
@@ -59,7 +61,8 @@ impl Txn {
         Ok(())
     }
 
-    pub(super) fn has_records(&self) -> bool {
+    /// Whether the transaction has records. Its commit then needs a label and a write.
+    pub fn has_recorded_changes(&self) -> bool {
         self.recording.as_ref().is_some_and(|recording| recording.records.len() > 0)
     }
 

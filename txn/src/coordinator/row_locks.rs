@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use meridian_clock::Timestamp;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_clock::thresholds::PAGE_BYTES;
 use meridian_storage::{Key, Span, Version};
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -120,13 +120,13 @@ impl Txn {
 
     /// Whether the commit checks locks.
     pub(super) fn checks_locks(&self) -> bool {
-        self.gateway.router.all_know(LOCK_CHECKS) && !controls::off(Control::UnbrokenLocks) && !controls::off(Control::LockValidation)
+        self.gateway.router.all_know(LOCK_CHECKS) && !Control::UnbrokenLocks.is_off() && !Control::LockValidation.is_off()
     }
 
     /// Whether the commit checks the lock of a row that it writes. A later statement may rely on that lock to keep other rows still. A serializable
     /// transaction validates those reads themselves.
     pub(super) fn checks_written_lock(&self, lock: RowLock) -> bool {
-        let least = if self.read_under_locks && !self.strict() { LockCheck::UnlessWritten } else { LockCheck::Always };
+        let least = if self.read_under_locks && !self.is_strict() { LockCheck::UnlessWritten } else { LockCheck::Always };
         lock.check >= least && self.checks_locks()
     }
 
@@ -134,7 +134,7 @@ impl Txn {
     pub(super) fn check_session_locks(&self, at: Timestamp) -> Result<(), KvError> {
         let highest = at.max(self.hint).plus(ONE_PHASE_REACH);
         match self.session_locks {
-            Some(generation) if !self.gateway.lease.covers(generation, highest) && !controls::off(Control::UnbrokenLocks) => {
+            Some(generation) if !self.gateway.lease.covers(generation, highest) && !Control::UnbrokenLocks.is_off() => {
                 Err(RetryCause::LockLost.at(Key::new()))
             }
             _ => Ok(()),
@@ -205,7 +205,7 @@ impl Txn {
         self.lock_log.retain(|(_, logged)| !matches!(logged, Logged::Key { key, .. } if is_replaced(key)));
     }
 
-    /// See `KvTxn::unlock_since`.
+    /// See `Txn::unlock_since`.
     pub(super) async fn undo_locks(&mut self, savepoint: Savepoint) {
         // A spill that is under way needs the locks of its rows. Its failure ends the transaction, whose next call reports it.
         let must_wait = !self.lock_log.is_empty() && self.spilled().is_some_and(|spilled| spilled.is_spilling);
@@ -213,7 +213,7 @@ impl Txn {
             return;
         }
         let undone = self.lock_log.split_off(self.lock_log.partition_point(|(position, _)| *position < savepoint.0));
-        let (by_span, strict) = (self.gateway.router.all_know(LOCK_CHECKS), self.strict());
+        let (by_span, strict) = (self.gateway.router.all_know(LOCK_CHECKS), self.is_strict());
         let (mut keys, mut spans) = (BTreeSet::new(), Vec::new());
         for (_, logged) in undone.into_iter().rev() {
             match logged {
@@ -239,16 +239,16 @@ impl Txn {
         self.send_unlocks(&keys.into_iter().rev().collect::<Vec<_>>()).await;
     }
 
-    /// See `KvTxn::unlock`.
+    /// See `Txn::unlock`.
     pub(super) async fn unlock_keys(&mut self, keys: &[Key]) {
-        let strict = self.strict();
+        let strict = self.is_strict();
         keys.iter().for_each(|key| self.reads.restore_lock(key, None, strict));
         self.send_unlocks(keys).await;
     }
 
-    /// See `KvTxn::weaken_locks`.
+    /// See `Txn::weaken_locks`.
     pub(super) async fn weaken_row_locks(&mut self, locks: &[(Key, Option<LockStrength>)]) {
-        let strict = self.strict();
+        let strict = self.is_strict();
         for (key, strength) in locks {
             let weaker = self.lock_on(key).zip(*strength).map(|(lock, strength)| RowLock { strength: strength.min(lock.strength), ..lock });
             self.reads.restore_lock(key, weaker, strict);
@@ -256,7 +256,7 @@ impl Txn {
         self.send_unlocks(&locks.iter().map(|(key, _)| key.clone()).collect::<Vec<_>>()).await;
     }
 
-    /// See `KvTxn::preview_keys`. It reads one range, as the store has it.
+    /// See `Txn::preview_keys`. It reads one range, as the store has it.
     pub(super) async fn preview_locking_scan(&mut self, scan: &Scan) -> Result<Vec<Key>, KvError> {
         if scan.span.is_empty() {
             return Ok(Vec::new());
@@ -273,7 +273,7 @@ impl Txn {
 
     /// Releases the locks on `keys`, so that no rollback to a savepoint has to.
     pub(super) async fn release_for_good(&mut self, keys: &[Key]) {
-        let (released, strict) = (keys.iter().collect::<FxHashSet<&Key>>(), self.strict());
+        let (released, strict) = (keys.iter().collect::<FxHashSet<&Key>>(), self.is_strict());
         self.lock_log.retain(|(_, logged)| !matches!(logged, Logged::Key { key, .. } if released.contains(key)));
         for key in keys {
             if self.lock_on(key).is_some() {
@@ -306,7 +306,7 @@ impl Txn {
         }
     }
 
-    /// See `KvTxn::locked_by_others`.
+    /// See `Txn::locked_by_others`.
     pub(super) async fn list_locks(&mut self, span: Span) -> Result<Option<Vec<Key>>, KvError> {
         let mut all = Some(Vec::new());
         for response in self.ask_span(span, |span| Request::LockedKeys { span }).await? {
@@ -322,7 +322,7 @@ impl Txn {
         }
     }
 
-    /// See `KvTxn::changing_rows`.
+    /// See `Txn::changing_rows`.
     pub(super) async fn find_changing_rows(&mut self, rows: &[Key], since: ChangedSince) -> Result<Vec<Key>, KvError> {
         let (router, header) = (self.gateway.router.clone(), self.header());
         if !router.all_know(Version::WRITER_LOCKS) {

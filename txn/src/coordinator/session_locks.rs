@@ -28,8 +28,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use meridian_clock::Timestamp;
 use meridian_replication::api::NodeId;
 use meridian_storage::mvcc::{AttemptId, Direction};
@@ -38,10 +38,7 @@ use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::time::{Instant, sleep};
 
 use super::{Gateway, Txn, next_attempt};
-use crate::api::{
-    Columns, Expect, Get, Got, KvError, KvTxn, LockStrength, LockWait, Locking, SESSION_LOCK_PREFIX, Scan, SessionId, SessionLocks,
-    TxnOptions,
-};
+use crate::api::{Columns, Expect, Get, Got, KvError, LockStrength, LockWait, Locking, SESSION_LOCK_PREFIX, Scan, SessionId, TxnOptions};
 use crate::attempt;
 use crate::leaseholder::conflicts;
 use crate::request::{Header, NodeMessage, PointGet, Request, Response};
@@ -211,8 +208,8 @@ struct Owner {
     held: BTreeMap<Vec<u8>, LockStrength>,
 }
 
-/// One session's locks.
-pub(crate) struct Locks {
+/// Locks by name that one session holds, across its transactions. Dropping it releases them; so does the death of its node.
+pub struct SessionLocks {
     gateway: Arc<Gateway>,
     session: SessionId,
     owner: Option<Owner>,
@@ -220,9 +217,9 @@ pub(crate) struct Locks {
     turn: Arc<Mutex<()>>,
 }
 
-impl Locks {
+impl SessionLocks {
     pub(crate) fn new(gateway: Arc<Gateway>, session: SessionId) -> Self {
-        Locks { gateway, session, owner: None, turn: Arc::default() }
+        SessionLocks { gateway, session, owner: None, turn: Arc::default() }
     }
 
     fn owner(&mut self) -> &mut Owner {
@@ -383,113 +380,123 @@ async fn is_gone(gateway: &Arc<Gateway>, txn: &mut Txn, owner: AttemptId) -> Res
     Ok(gateway.clock.now().earliest.as_raw() > until)
 }
 
-#[async_trait]
-impl SessionLocks for Locks {
-    async fn acquire(&mut self, name: &[u8], strength: LockStrength, wait: LockWait) -> Result<bool, KvError> {
-        let turn = self.turn.clone().lock_owned().await;
-        let gateway = self.gateway.clone();
-        gateway.lease.ensure(&gateway).await?;
-        self.retire_idle_owner();
-        let owner = self.owner();
-        let before = owner.held.get(name).copied();
-        if before.is_some_and(|held| held >= strength) {
-            return Ok(true);
-        }
-        if owner.held.len() >= HELD_MAX {
-            return Err(KvError::LimitExceeded(format!("a session may hold at most {HELD_MAX} advisory locks")));
-        }
-        let (attempt, live) = (owner.attempt, owner.live.clone());
-        let deadline = match wait {
-            LockWait::Block(Some(limit)) => Some(Instant::now() + limit),
-            _ => None,
-        };
-        let mut half = HalfMade { gateway: gateway.clone(), attempt, name: name.to_vec(), before, claimed: false, turn: Some(turn) };
-        let (key, mut generation) = (lock_key(name), 0);
-        let outcome = async {
-            let waiting = queue(&gateway, attempt, &key, Locking { strength, wait });
-            let waited = tokio::select! {
-                biased;
-                verdict = live.condemned() => Err(verdict),
-                waited = waiting => waited,
+impl SessionLocks {
+    /// Takes a lock, or makes one that is held as strong as asked. `false`: not without waiting.
+    ///
+    /// # Errors
+    /// [`KvError::LockTimeout`], [`KvError::Deadlock`], or the range cannot be reached; nothing has changed then.
+    pub fn acquire<'a>(&'a mut self, name: &'a [u8], strength: LockStrength, wait: LockWait) -> BoxFuture<'a, Result<bool, KvError>> {
+        Box::pin(async move {
+            let turn = self.turn.clone().lock_owned().await;
+            let gateway = self.gateway.clone();
+            gateway.lease.ensure(&gateway).await?;
+            self.retire_idle_owner();
+            let owner = self.owner();
+            let before = owner.held.get(name).copied();
+            if before.is_some_and(|held| held >= strength) {
+                return Ok(true);
+            }
+            if owner.held.len() >= HELD_MAX {
+                return Err(KvError::LimitExceeded(format!("a session may hold at most {HELD_MAX} advisory locks")));
+            }
+            let (attempt, live) = (owner.attempt, owner.live.clone());
+            let deadline = match wait {
+                LockWait::Block(Some(limit)) => Some(Instant::now() + limit),
+                _ => None,
             };
+            let mut half = HalfMade { gateway: gateway.clone(), attempt, name: name.to_vec(), before, claimed: false, turn: Some(turn) };
+            let (key, mut generation) = (lock_key(name), 0);
+            let outcome = async {
+                let waiting = queue(&gateway, attempt, &key, Locking { strength, wait });
+                let waited = tokio::select! {
+                    biased;
+                    verdict = live.condemned() => Err(verdict),
+                    waited = waiting => waited,
+                };
+                gateway.router.registry.goes_on(attempt);
+                live.acquit();
+                match waited {
+                    Err(KvError::LockNotAvailable { .. }) if !matches!(wait, LockWait::Block(_)) => return Ok(false),
+                    other => other?,
+                }
+                let mut tries = 0;
+                half.claimed = true;
+                loop {
+                    // A gap in the lease during the wait has cost this lock nothing.
+                    gateway.lease.ensure(&gateway).await?;
+                    generation = gateway.lease.generation.load(Ordering::Acquire);
+                    match claim(&gateway, attempt, name, strength).await {
+                        Ok(holders) if holders.is_empty() => return Ok(true),
+                        Ok(_) if !matches!(wait, LockWait::Block(_)) => return Ok(false),
+                        Ok(_) if deadline.is_some_and(|d| Instant::now() >= d) => return Err(KvError::LockTimeout { key: key.clone() }),
+                        Ok(holders) => wait_for_rows(&gateway, attempt, &live, &key, holders).await?,
+                        Err(KvError::Retry { .. }) if tries < TRIES_MAX => tries += 1,
+                        Err(error) => return Err(error),
+                    }
+                }
+            }
+            .await;
             gateway.router.registry.goes_on(attempt);
             live.acquit();
-            match waited {
-                Err(KvError::LockNotAvailable { .. }) if !matches!(wait, LockWait::Block(_)) => return Ok(false),
-                other => other?,
+            match outcome {
+                Ok(true) => {
+                    half.turn = None;
+                    let owner = self.owner();
+                    if owner.held.is_empty() {
+                        owner.generation = generation;
+                    }
+                    owner.held.insert(name.to_vec(), strength);
+                    Ok(true)
+                }
+                // Dropping `half` takes back what there is.
+                other => other,
             }
-            let mut tries = 0;
-            half.claimed = true;
-            loop {
-                // A gap in the lease during the wait has cost this lock nothing.
-                gateway.lease.ensure(&gateway).await?;
-                generation = gateway.lease.generation.load(Ordering::Acquire);
-                match claim(&gateway, attempt, name, strength).await {
-                    Ok(holders) if holders.is_empty() => return Ok(true),
-                    Ok(_) if !matches!(wait, LockWait::Block(_)) => return Ok(false),
-                    Ok(_) if deadline.is_some_and(|d| Instant::now() >= d) => return Err(KvError::LockTimeout { key: key.clone() }),
-                    Ok(holders) => wait_for_rows(&gateway, attempt, &live, &key, holders).await?,
-                    Err(KvError::Retry { .. }) if tries < TRIES_MAX => tries += 1,
-                    Err(error) => return Err(error),
+        })
+    }
+
+    /// Gives a lock up, or all of it but `keep`.
+    pub fn release<'a>(&'a mut self, name: &'a [u8], keep: Option<LockStrength>) -> BoxFuture<'a, Result<(), KvError>> {
+        Box::pin(async move {
+            let turn = self.turn.clone().lock_owned().await;
+            let Some(owner) = &mut self.owner else { return Ok(()) };
+            let Some(held) = owner.held.get_mut(name) else { return Ok(()) };
+            match keep {
+                Some(strength) if strength >= *held => return Ok(()),
+                Some(strength) => *held = strength,
+                None => {
+                    owner.held.remove(name);
                 }
             }
-        }
-        .await;
-        gateway.router.registry.goes_on(attempt);
-        live.acquit();
-        match outcome {
-            Ok(true) => {
-                half.turn = None;
-                let owner = self.owner();
-                if owner.held.is_empty() {
-                    owner.generation = generation;
-                }
-                owner.held.insert(name.to_vec(), strength);
-                Ok(true)
+            // A task of its own: a caller that goes away must not leave half of it done.
+            let (gateway, attempt, name) = (self.gateway.clone(), owner.attempt, name.to_vec());
+            let release = async move {
+                let _turn = turn;
+                set(&gateway, attempt, &name, keep).await
+            };
+            match self.gateway.router.tasks.spawn(release).await {
+                Ok(outcome) => outcome,
+                Err(_) => Err(KvError::Unavailable("the node is stopping".into())),
             }
-            // Dropping `half` takes back what there is.
-            other => other,
-        }
+        })
     }
 
-    async fn release(&mut self, name: &[u8], keep: Option<LockStrength>) -> Result<(), KvError> {
-        let turn = self.turn.clone().lock_owned().await;
-        let Some(owner) = &mut self.owner else { return Ok(()) };
-        let Some(held) = owner.held.get_mut(name) else { return Ok(()) };
-        match keep {
-            Some(strength) if strength >= *held => return Ok(()),
-            Some(strength) => *held = strength,
-            None => {
-                owner.held.remove(name);
-            }
-        }
-        // A task of its own: a caller that goes away must not leave half of it done.
-        let (gateway, attempt, name) = (self.gateway.clone(), owner.attempt, name.to_vec());
-        let release = async move {
-            let _turn = turn;
-            set(&gateway, attempt, &name, keep).await
-        };
-        match self.gateway.router.tasks.spawn(release).await {
-            Ok(outcome) => outcome,
-            Err(_) => Err(KvError::Unavailable("the node is stopping".into())),
-        }
-    }
-
-    fn protect(&self, txn: &mut dyn KvTxn) {
-        if let Some(owner) = self.owner.as_ref().filter(|owner| !owner.held.is_empty()) {
-            txn.require_session_locks(owner.generation);
-        }
-    }
-
-    fn lost(&self) -> bool {
+    /// Whether locks were lost: this node could not be heard for so long that others may have taken them.
+    pub fn lost(&self) -> bool {
         let lease = &self.gateway.lease;
         self.owner.as_ref().is_some_and(|owner| {
             !owner.held.is_empty() && (owner.generation != lease.generation.load(Ordering::Acquire) || !lease.valid(&self.gateway))
         })
     }
+
+    /// Makes `txn` commit only at a timestamp at which no other session can have taken the locks that are held now.
+    pub fn protect(&self, txn: &mut Txn) {
+        if let Some(owner) = self.owner.as_ref().filter(|owner| !owner.held.is_empty()) {
+            txn.require_session_locks(owner.generation);
+        }
+    }
 }
 
-impl Drop for Locks {
+impl Drop for SessionLocks {
     fn drop(&mut self) {
         let Some(owner) = self.owner.take() else { return };
         let gateway = self.gateway.clone();

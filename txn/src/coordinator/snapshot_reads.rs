@@ -53,7 +53,7 @@ fn span_of(start: &Key, end: Option<&Key>) -> Span {
 impl Txn {
     /// Whether reads go into [`SnapshotReads`].
     pub(super) fn notes_snapshot_reads(&self) -> bool {
-        let one_snapshot = self.options.isolation == Isolation::RepeatableRead || (self.strict() && self.options.read_only);
+        let one_snapshot = self.options.isolation == Isolation::RepeatableRead || (self.is_strict() && self.options.read_only);
         one_snapshot && !self.only_reads && !self.glances && self.options.as_of.is_none()
     }
 
@@ -72,7 +72,7 @@ impl Txn {
             return Ok(false);
         }
         let now = self.gateway.clock.now().latest.max(self.read_ts);
-        let outcome = if self.strict() && !self.options.read_only {
+        let outcome = if self.is_strict() && !self.options.read_only {
             self.move_to(now).await
         } else {
             let (direction, valid_at) = (Direction::Forward, self.read_ts);

@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _};
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_clock::memory::Charge;
 use meridian_clock::thresholds::SPILLED_SPANS;
 use meridian_storage::key::{INDEX_PREFIX_BYTES, TABLE_PREFIX};
@@ -198,7 +198,7 @@ impl Txn {
         self.spill_bytes() / BYTES_A_LOCK
     }
 
-    /// See `KvTxn::is_spill_due`.
+    /// See `Txn::is_spill_due`.
     pub(super) fn should_spill(&self) -> bool {
         (self.has_many_writes() || self.has_many_locks()) && self.can_spill()
     }
@@ -259,14 +259,14 @@ impl Txn {
         Ok(())
     }
 
-    /// See `KvTxn::write_sorted`.
+    /// See `Txn::write_sorted`.
     pub(super) async fn spill_sorted(&mut self, entries: Vec<(Key, Option<Bytes>)>) -> Result<(), KvError> {
         self.finish_spills().await?;
         let (seq, mut drained) = (self.buffer.next_seq(), Vec::with_capacity(entries.len()));
         for (key, value) in entries {
             // The buffer lies over the spilled writes, so a key that is there stays there.
             if self.buffer.writes(&key) {
-                self.buffer_write(key, value, Expect::AsRead)?;
+                self.write(key, value, Expect::AsRead)?;
             } else {
                 drained.push(Drained { key, expect: Expect::AsRead, seq, value, history: Vec::new() });
             }
@@ -283,7 +283,7 @@ impl Txn {
             *last_seq = savepoint;
             spans.push(span.clone());
         }
-        if !spans.is_empty() && !controls::off(Control::SpilledRollback) {
+        if !spans.is_empty() && !Control::SpilledRollback.is_off() {
             let seq = self.buffer.next_seq();
             spilled.pending.push_back(Rollback { savepoint, seq, spans: merged(spans) });
             spilled.undone.push((savepoint, seq));
@@ -371,7 +371,7 @@ impl Txn {
             (Some(read), _) if read.is_guess() => Landing::Unlocked(read.version),
             (Some(read), _) => match read.lock {
                 Some(lock) if self.checks_written_lock(lock) => Landing::Locked(version, lock.granted),
-                Some(lock) if spills && !self.strict() && lock.check >= LockCheck::UnlessWritten && self.checks_locks() => {
+                Some(lock) if spills && !self.is_strict() && lock.check >= LockCheck::UnlessWritten && self.checks_locks() => {
                     Landing::Locked(version, lock.granted)
                 }
                 _ => Landing::Version(version),

@@ -2,7 +2,7 @@
 //! committed rows and the buffer. So committed rows are read, locked and validated as in any transaction.
 
 use bytes::Bytes;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
 use rustc_hash::FxHashMap;
@@ -33,13 +33,13 @@ impl Txn {
 
     /// Whether a read of `span` may meet spilled intents that matter to it.
     pub(super) fn may_read_spilled(&self, span: &Span, locks: bool) -> bool {
-        let Some(spilled) = self.spilled().filter(|_| !controls::off(Control::SpilledReads)) else { return false };
+        let Some(spilled) = self.spilled().filter(|_| !Control::SpilledReads.is_off()) else { return false };
         spilled.within(span).any(|extent| extent.first_seq <= self.spilled_horizon(locks))
     }
 
     /// The same for one key.
     pub(super) fn may_get_spilled(&self, key: &[u8], locks: bool) -> bool {
-        let Some(spilled) = self.spilled().filter(|_| !controls::off(Control::SpilledReads)) else { return false };
+        let Some(spilled) = self.spilled().filter(|_| !Control::SpilledReads.is_off()) else { return false };
         spilled.around(key).is_some_and(|extent| extent.first_seq <= self.spilled_horizon(locks))
     }
 
@@ -69,7 +69,7 @@ impl Txn {
         Ok(gets.iter().zip(own).map(answer).collect())
     }
 
-    /// See `KvTxn::spilled_write`.
+    /// See `Txn::spilled_write`.
     pub(super) async fn last_spilled_write(&mut self, key: &Key) -> Result<Option<Option<Bytes>>, KvError> {
         let keys = Vec::from_iter(self.may_get_spilled(key, true).then(|| key.clone()));
         let spilled = self.get_spilled(keys, true).await?.remove(key).map(|row| row.value);
@@ -77,7 +77,7 @@ impl Txn {
         Ok(self.version_at(key.clone(), header.read_ts).await?.value.map(Some))
     }
 
-    /// See `KvTxn::written_by_statement`.
+    /// See `Txn::written_by_statement`.
     pub(super) async fn find_written_by_statement(&mut self, mut keys: Vec<Key>) -> Result<Vec<Key>, KvError> {
         let asked = keys.iter().filter(|key| !self.buffer.writes(key) && self.may_get_spilled(key, true)).cloned().collect();
         let spilled = self.get_spilled(asked, true).await?;
@@ -91,7 +91,7 @@ impl Txn {
         let Some(anchor) = self.bulk.as_ref().filter(|_| !keys.is_empty()).map(|bulk| bulk.anchor.clone()) else { return Ok(found) };
         self.finish_spills().await?;
         let (router, header, view) = (self.gateway.router.clone(), self.header(), self.spilled_view(all));
-        self.waited(router.distance_of(&keys[0]));
+        self.also_waited(router.distance_of(&keys[0]));
         let responses = router.ask_all(&keys, &header, &|keys| Request::GetSpilled { anchor: anchor.clone(), view, keys }).await?;
         let mut is_checked = true;
         for response in responses {
@@ -147,7 +147,7 @@ impl Txn {
     /// Fails if others have aborted the transaction, and so may have removed what it has just looked for.
     async fn check_not_aborted(&mut self, anchor: Key) -> Result<(), KvError> {
         let (router, request) = (self.gateway.router.clone(), Request::GetSpilled { anchor: anchor.clone(), view: 0, keys: Vec::new() });
-        self.waited(router.distance_of(&anchor));
+        self.also_waited(router.distance_of(&anchor));
         router.ask(&anchor, &self.header(), &request).await.map(drop)
     }
 }

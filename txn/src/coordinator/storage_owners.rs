@@ -20,7 +20,7 @@ use meridian_storage::{Key, Span};
 use serde::{Deserialize, Serialize};
 
 use super::{Gateway, Txn};
-use crate::api::{Expect, KvError, KvTxn as _, TxnOptions};
+use crate::api::{Expect, KvError, TxnOptions};
 use crate::attempt;
 use crate::leaseholder::LOAD_AGE_MAX;
 use crate::request::{Request, Response, VersionId};

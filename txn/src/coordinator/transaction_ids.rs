@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use meridian_clock::Timestamp;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_storage::Key;
 use meridian_storage::mvcc::AttemptId;
 use serde::{Deserialize, Serialize};
@@ -95,7 +95,7 @@ impl IdTable {
                 Running::Has(id) => open.push(id),
             }
         }
-        if !controls::off(Control::EndedIds) {
+        if !Control::EndedIds.is_off() {
             open.extend(self.ended.iter().rev().take_while(|(end, _)| *end > request.at).map(|(_, id)| *id));
         }
         open.retain(|id| *id < request.below);
@@ -143,7 +143,7 @@ impl Drop for IdEntry {
 }
 
 impl Txn {
-    /// [`crate::api::KvTxn::take_id`]
+    /// [`crate::api::Txn::take_id`]
     pub(super) async fn take_transaction_id(&mut self, counter: &Key, rule: &CountRule) -> Result<Option<u64>, KvError> {
         let (gateway, attempt) = (self.gateway.clone(), self.attempt);
         self.id = None;
@@ -154,11 +154,11 @@ impl Txn {
         let id = grant.numbers.first.unsigned_abs();
         gateway.transaction_ids.lock().running.insert(attempt, Running::Has(id));
         self.id = Some(Box::new(entry));
-        self.waited(grant.trips);
+        self.also_waited(grant.trips);
         Ok(Some(id))
     }
 
-    /// [`crate::api::KvTxn::open_ids`]
+    /// [`crate::api::Txn::open_ids`]
     pub(super) async fn open_transaction_ids(&mut self, counter: &Key, rule: &CountRule) -> Result<OpenIds, KvError> {
         let gateway = self.gateway.clone();
         let state = counters::standing(&gateway, self.options.session, counter).await?.state;

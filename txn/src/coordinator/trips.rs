@@ -56,17 +56,18 @@ impl Txn {
         let here = parallel.here.load(Ordering::Relaxed);
         self.stats.remote_batches -= here;
         self.stats.local_batches += here;
-        self.waited(Trips { nodes: parallel.nodes.load(Ordering::Relaxed), regions: parallel.regions.load(Ordering::Relaxed) });
+        self.also_waited(Trips { nodes: parallel.nodes.load(Ordering::Relaxed), regions: parallel.regions.load(Ordering::Relaxed) });
     }
 
     /// Requests have gone along these routes at the same time.
     pub(super) fn went<'a>(&mut self, routes: impl IntoIterator<Item = &'a Route>) {
         let router = &self.gateway.router;
         let longest = routes.into_iter().fold(Trips::default(), |longest, route| longest.beside(router.distance(route)));
-        self.waited(longest);
+        self.also_waited(longest);
     }
 
-    pub(super) fn waited(&mut self, trips: Trips) {
+    /// On behalf of the transaction something outside of it was waited for, such as numbers of a counter.
+    pub fn also_waited(&mut self, trips: Trips) {
         if trips == Trips::default() || self.background {
             return;
         }

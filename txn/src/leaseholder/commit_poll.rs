@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_clock::{Timestamp, heavy};
 use meridian_replication::api::Lease;
 use meridian_storage::mvcc::AttemptId;
@@ -113,7 +113,7 @@ impl Leaseholders {
                 (Some(entry), Some(Record { status: Status::Committed { at }, .. })) => {
                     polled.commits.push(RecordedCommit { timestamp: at, ..entry.commit });
                 }
-                (Some(_), Some(Record { status: Status::Staging { .. }, heartbeat, .. })) if !Mechanism::UndecidedEntries.is_off() => {
+                (Some(_), Some(Record { status: Status::Staging { .. }, heartbeat, .. })) if !Control::UndecidedEntries.is_off() => {
                     polled.until = polled.until.min(position.prev());
                     if self.clock.now().latest.since(heartbeat) > STAGING_EXPIRES {
                         self.recover_in_background(attempt, anchor);

@@ -15,7 +15,7 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use meridian_clock::Timestamp;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_clock::trace;
 use meridian_storage::mvcc::{self, AttemptId, Intent, IntentHead};
 use meridian_storage::{Key, Span};
@@ -377,7 +377,7 @@ impl Leaseholders {
     pub(super) fn is_unsettled(&self, intent: IntentHead, reader: AttemptId, at: Timestamp) -> bool {
         intent.attempt != reader
             && intent.ts <= at
-            && !controls::off(Control::ReadIntents)
+            && !Control::ReadIntents.is_off()
             && !matches!(self.known_fate(intent.attempt), Some(Known::Above(min_ts)) if min_ts > at)
     }
 }

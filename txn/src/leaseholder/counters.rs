@@ -34,7 +34,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_clock::Timestamp;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_replication::api::Lease;
 use meridian_storage::mvcc::{self, AttemptId, Version};
 use meridian_storage::{Batch, Key, Span};
@@ -334,7 +334,7 @@ impl Leaseholders {
         };
         let ahead = how_far(before.as_ref(), rule, numbers.count);
         let covered = rule.numbers(from, numbers.count.saturating_add(ahead)).unwrap_or(numbers);
-        let says = if controls::off(Control::CounterRow) { from } else { rule.after(&covered) };
+        let says = if Control::CounterRow.is_off() { from } else { rule.after(&covered) };
         let Latched { lease, latches, floor, newest } = latched;
         let at = newest.map_or(floor, |version| floor.max(version.ts.next()));
         if at >= lease.expiration {
@@ -439,7 +439,7 @@ impl Leaseholders {
             if inner.locks.blocker(key, header.attempt).is_some() {
                 take_lock(&mut inner, key, header.attempt, Locking { wait, ..LANDING_LOCK })?;
             }
-            let closed = if controls::off(Control::ClosedTimestamp) { at } else { state.above_closed(&mut inner) };
+            let closed = if Control::ClosedTimestamp.is_off() { at } else { state.above_closed(&mut inner) };
             let floor = at.max(closed).max(self.all_kept()).max(inner.tscache.floor(key, header.attempt).next());
             let spec = LatchSpec { writes: vec![key.clone()], ..LatchSpec::default() };
             let mut latches = state.latch(&mut inner, self.next_id(), spec)?;
@@ -480,7 +480,7 @@ impl Leaseholders {
             return Err(Blocked::Lease);
         }
         let (mut batch, rests_on) = (Batch::new(), (at, newest.writer));
-        let row = if controls::off(Control::CounterRow) { from } else { counter.rule.after(&numbers) };
+        let row = if Control::CounterRow.is_off() { from } else { counter.rule.after(&numbers) };
         mvcc::put_version(&mut batch, key, at, newest.writer, Some(&row.encode()));
         let says = Says::Further { more: numbers.count - counter.ahead, rests_on, covered };
         let after = After { counters: vec![(key.clone(), says)], ..After::default() };

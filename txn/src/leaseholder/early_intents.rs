@@ -12,7 +12,7 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_clock::{Timestamp, heavy};
 use meridian_storage::mvcc::{self, AttemptId, Direction, Intent, IntentHead, IntentReading};
 use meridian_storage::{Key, Span};
@@ -35,11 +35,11 @@ const SWEEP_EVERY: Duration = Duration::from_secs(10);
 
 /// What a reader at `at` does with an intent, given what is `known` of its transaction.
 fn reading(intent: IntentHead, known: Option<Known>, reader: AttemptId, at: Timestamp) -> IntentReading {
-    if intent.attempt == reader || intent.ts > at || intent.is_lock_only() || controls::off(Control::ReadIntents) {
+    if intent.attempt == reader || intent.ts > at || intent.is_lock_only() || Control::ReadIntents.is_off() {
         return IntentReading::Ignore;
     }
     match known {
-        Some(Known::Committed(_)) if controls::off(Control::CommittedIntents) => IntentReading::Ignore,
+        Some(Known::Committed(_)) if Control::CommittedIntents.is_off() => IntentReading::Ignore,
         Some(Known::Committed(ts)) if ts <= at && intent.commits_at(ts) => IntentReading::Committed(ts),
         Some(Known::Committed(_) | Known::Aborted) => IntentReading::Ignore,
         Some(Known::Above(min_ts)) if min_ts > at => IntentReading::Ignore,
@@ -96,7 +96,7 @@ impl Leaseholders {
 
     /// Whether a locking read has to wait for `intent`, or to ask for its outcome.
     pub(super) fn blocks_lock(&self, intent: IntentHead, header: &Header, strength: LockStrength) -> bool {
-        if intent.attempt == header.attempt || intent.lock_rank().is_some() && controls::off(Control::SpilledLocks) {
+        if intent.attempt == header.attempt || intent.lock_rank().is_some() && Control::SpilledLocks.is_off() {
             return false;
         }
         !shares(intent, strength) || !(intent.is_lock_only() || self.is_pending(intent, header.read_ts))
@@ -105,7 +105,7 @@ impl Leaseholders {
     /// Whether a locking scan that is valid at `at` cannot pass `intent`, even if it does not want the row.
     pub(super) fn stops_scan(&self, intent: IntentHead, reader: AttemptId, at: Timestamp) -> bool {
         let passes = intent.is_early() && (intent.is_lock_only() || self.is_pending(intent, at));
-        intent.attempt != reader && !passes && !controls::off(Control::ReadIntents)
+        intent.attempt != reader && !passes && !Control::ReadIntents.is_off()
     }
 
     /// The first intent in the way of a locking scan that has read `span` and wants `rows`, and whether it locks one of those.

@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_clock::{Timestamp, heavy};
 use meridian_storage::Span;
 use meridian_storage::mvcc::{self, Direction, Export, ExportPage, Selection};
@@ -97,7 +97,7 @@ fn close_past(state: &RangeState, header: &Header, span: &Span) -> Result<(), Bl
     let is_closed = state.replica.closed_timestamp() >= header.read_ts;
     let mut inner = state.lock();
     state.admit_span(&inner, span)?;
-    if is_closed || controls::off(Control::ExportedPast) {
+    if is_closed || Control::ExportedPast.is_off() {
         return Ok(());
     }
     if let Some(writers) = writers_in(&mut inner.latches, std::iter::once(span.clone())) {

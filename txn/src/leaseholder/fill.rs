@@ -28,7 +28,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use meridian_clock::Timestamp;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_storage::mvcc::{self, Direction, VersionRef};
 use meridian_storage::{Batch, Key, Span};
 
@@ -72,7 +72,7 @@ impl Leaseholders {
         let (latches, floor, locked) = {
             let mut inner = state.lock();
             state.admit_span(&inner, &span)?;
-            let closed = if controls::off(Control::ClosedTimestamp) { header.read_ts } else { state.above_closed(&mut inner) };
+            let closed = if Control::ClosedTimestamp.is_off() { header.read_ts } else { state.above_closed(&mut inner) };
             let floor = header.read_ts.max(closed).max(self.all_kept()).max(inner.tscache.floor_span(&span, header.attempt));
             let changes = entries.iter().map(|(key, _)| key.clone()).collect();
             let spec = LatchSpec { write_span: Some(span.clone()), changes, ..LatchSpec::default() };

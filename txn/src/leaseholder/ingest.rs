@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use meridian_clock::Timestamp;
-use meridian_clock::controls::{self, Control, Mechanism};
+use meridian_clock::controls::Control;
 use meridian_storage::mvcc;
 use meridian_storage::{Batch, Key, Span};
 
@@ -44,7 +44,7 @@ impl Leaseholders {
     ) -> Result<Outcome, Blocked> {
         let entries = entries.iter().map(|(key, value)| (&key[..], value.as_ref())).collect();
         self.write_versions(state, header, entries, &|(_, value), stored, at| {
-            Ok(stored.is_tombstone && value.is_none() && stored.ts < at || controls::off(Control::FirstIngested))
+            Ok(stored.is_tombstone && value.is_none() && stored.ts < at || Control::FirstIngested.is_off())
         })
     }
 
@@ -53,7 +53,7 @@ impl Leaseholders {
         let entries = entries.iter().map(|(key, value)| (&key[..], Some(value))).collect();
         let outcome = self.write_versions(state, header, entries, &|(key, _), stored, _| match stored.writer == header.attempt {
             true => Ok(false),
-            false if Mechanism::IngestedDuplicates.is_off() => Ok(true),
+            false if Control::IngestedDuplicates.is_off() => Ok(true),
             false => Err(KvError::KeyExists { key: Key::copy_from_slice(key) }),
         })?;
         // A late copy would not find rows that were deleted and collected since.
@@ -84,7 +84,7 @@ impl Leaseholders {
             let mut latches =
                 state.latch(&mut inner, self.next_id(), LatchSpec { write_span: Some(span.clone()), ..LatchSpec::default() })?;
             inner.begin_write(&mut latches, at);
-            (latches, if Mechanism::IngestTimestamp.is_off() { attempt::started(header.attempt) } else { at })
+            (latches, if Control::IngestTimestamp.is_off() { attempt::started(header.attempt) } else { at })
         };
         if let Some((key, intent)) = mvcc::first_intent(self.reader(), &span)? {
             return Err(Blocked::Intent { key, intent: Box::new(intent), push_to: None });

@@ -93,7 +93,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_clock::heavy::{self, Stay};
 use meridian_clock::{Clock, Entropy, TaskGroup, Timestamp, stop};
 use meridian_replication::api::{AdminError, Command, Lease, NodeId, RangeEvents, RangeHost, RangeId, RangeReplica, RequestId};
@@ -191,6 +191,8 @@ pub struct Leaseholders {
     change_buffer_bytes: Arc<AtomicUsize>,
     /// The nodes of the clients of the forwarded transactions that run here.
     pub(crate) origins: Mutex<BTreeMap<AttemptId, NodeId>>,
+    /// Leases that began without the row locks of the previous leaseholder.
+    pub(crate) failovers: AtomicU64,
     /// Rows of a block of columns.
     block_rows: OnceLock<usize>,
     many_writes: OnceLock<usize>,
@@ -228,7 +230,7 @@ const HANDED_COUNTERS: u32 = 1;
 const HANDED_LOCK_EPOCHS: u32 = 2;
 
 impl Leaseholders {
-    /// Serves nothing yet; hand it to replication as its `RangeEvents`, then to [`crate::Node::start`].
+    /// Serves nothing yet; hand it to replication as its `RangeEvents`, then to [`crate::Kv::start`].
     pub fn new(clock: Clock, tasks: TaskGroup, entropy: &Entropy) -> Arc<Self> {
         Arc::new_cyclic(|this| Leaseholders {
             clock,
@@ -248,6 +250,7 @@ impl Leaseholders {
             reported: Default::default(),
             memory: Memory::default(),
             change_buffer_bytes: Arc::default(),
+            failovers: AtomicU64::new(0),
             origins: Mutex::default(),
             block_rows: OnceLock::new(),
             many_writes: OnceLock::new(),
@@ -789,10 +792,13 @@ impl RangeEvents for Leaseholders {
     fn lease_started(&self, replica: &Arc<dyn RangeReplica>, lease: &Lease, handover: Option<Bytes>) {
         let range = replica.range_id();
         // L2.
-        let low_water = if controls::off(Control::LowWater) { Timestamp::ZERO } else { lease.low_water };
+        let low_water = if Control::LowWater.is_off() { Timestamp::ZERO } else { lease.low_water };
         let epoch = low_water.min(self.clock.now().latest);
         let unborn = self.unborn.lock().remove(&range);
         let cache = Cache::new(self.memory.clone());
+        if handover.is_none() && !lease.is_first() {
+            self.failovers.fetch_add(1, Ordering::Relaxed);
+        }
         let state = match (handover.as_deref().map(grown::read::<HandOver>), unborn) {
             (Some(Ok((h, mut more))), unborn) => {
                 let tscache = TimestampCache::taken_over(&h.tscache);

@@ -9,7 +9,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_clock::{heavy, stop};
 use meridian_storage::disk_reads::{self, ReadSpeed};
 use meridian_storage::engine::{Bounds, Result};
@@ -89,7 +89,7 @@ fn read_point<T>(read: impl FnOnce() -> Result<Option<T>>, miss: impl FnOnce() -
     }
     let found = disk_reads::cache_only(read);
     if found.is_err() && disk_reads::take_miss() {
-        if Mechanism::MissedReads.is_off() {
+        if Control::MissedReads.is_off() {
             return Ok(None);
         }
         misses::record(miss());

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_storage::mvcc::{self, SequencedIntent, SpillBatch};
 use meridian_storage::{Key, Span};
 
@@ -71,7 +71,7 @@ impl Leaseholders {
             Some(_) => return Ok(false),
             None => state.lock().recent.watch(),
         }
-        let is_known = state.lock().recent.is_unchanged(span, at) || Mechanism::PageUnchanged.is_off();
+        let is_known = state.lock().recent.is_unchanged(span, at) || Control::PageUnchanged.is_off();
         Ok((is_known || mvcc::newest_above(self.reader(), span, at)?.is_none()) && at >= state.collected())
     }
 

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use futures::future::BoxFuture;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_clock::{TaskGroup, Timestamp};
 use meridian_replication::api::{Applied, Lease, NotLeaseholder, ProposeError, RangeId, RangeReplica, Term};
 use meridian_storage::mvcc::{AttemptId, Intent, Version, Written};
@@ -168,7 +168,7 @@ impl RangeState {
                 gc_progress: GcProgress::default(),
                 counters: Counters::default(),
                 // A1.
-                closed: if controls::off(Control::ClosedStays) { Timestamp::ZERO } else { replica.closed_timestamp() },
+                closed: if Control::ClosedStays.is_off() { Timestamp::ZERO } else { replica.closed_timestamp() },
                 idle: false,
                 in_flight: BTreeMap::new(),
                 intent_waits: BTreeMap::new(),

@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 use meridian_clock::Timestamp;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_clock::thresholds::NEIGHBOUR_POINTS;
 use meridian_replication::api::RangeReplica;
 use meridian_storage::disk_reads::ReadSpeed;
@@ -504,7 +504,7 @@ impl Leaseholders {
     pub(super) fn still_valid(&self, state: &RangeState, header: &Header, reads: &Reads, at: Timestamp) -> Result<Timestamp, Blocked> {
         let reader = self.reader();
         let mut newest = Timestamp::ZERO;
-        if controls::off(Control::Validation) {
+        if Control::Validation.is_off() {
             return Ok(newest);
         }
         let asked: SmallVec<[&PointRead; 8]> = {

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_clock::Timestamp;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_replication::api::Lease;
 use meridian_storage::mvcc::{self, AttemptId};
 use meridian_storage::{Batch, Key, Span, Version};
@@ -205,7 +205,7 @@ impl Leaseholders {
             let Some(mut record) = old else {
                 return Ok(match to {
                     _ if force || suspect => aborted(Timestamp::ZERO),
-                    Some(to) if controls::off(Control::PushRecord) => Decision::Keep(Response::Fate(Fate::Pushed(to.next()))),
+                    Some(to) if Control::PushRecord.is_off() => Decision::Keep(Response::Fate(Fate::Pushed(to.next()))),
                     Some(to) => Decision::Write(
                         Record { status: Status::Pending, min_ts: to.next(), heartbeat: now },
                         Response::Fate(Fate::Pushed(to.next())),
@@ -226,9 +226,7 @@ impl Leaseholders {
                 (Status::Pending | Status::Validating, _) if force || (suspect && silent > PENDING_EXPIRES) => aborted(record.min_ts),
                 (Status::Pending, Some(to)) if record.min_ts > to => Decision::Keep(Response::Fate(Fate::Pushed(record.min_ts))),
                 (Status::Validating, Some(_)) => Decision::Keep(Response::Fate(Fate::Pushed(record.min_ts))),
-                (Status::Pending, Some(to)) if controls::off(Control::PushRecord) => {
-                    Decision::Keep(Response::Fate(Fate::Pushed(to.next())))
-                }
+                (Status::Pending, Some(to)) if Control::PushRecord.is_off() => Decision::Keep(Response::Fate(Fate::Pushed(to.next()))),
                 (Status::Pending, Some(to)) => {
                     record.min_ts = to.next();
                     Decision::Write(record, Response::Fate(Fate::Pushed(to.next())))
@@ -253,7 +251,7 @@ impl Leaseholders {
             Ok(match record.status {
                 Status::Committed { at } => Decision::Keep(Response::Fate(Fate::Committed(at))),
                 Status::Aborted => Decision::Keep(Response::Fate(Fate::Aborted)),
-                Status::Staging { at, .. } if at == staged || controls::off(Control::RecoveryCas) => {
+                Status::Staging { at, .. } if at == staged || Control::RecoveryCas.is_off() => {
                     let (status, fate) =
                         if commit { (Status::Committed { at }, Fate::Committed(at)) } else { (Status::Aborted, Fate::Aborted) };
                     Decision::Write(Record { status, min_ts: record.min_ts, heartbeat: now }, Response::Fate(fate))

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_clock::Timestamp;
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_storage::mvcc::{self, AttemptId, Intent, Version};
 use meridian_storage::{Batch, Key};
 use parking_lot::Mutex;
@@ -98,7 +98,7 @@ impl Leaseholders {
         };
         let record = Record { status: Status::Committed { at: version.ts }, min_ts: Timestamp::ZERO, heartbeat: self.clock.now().latest };
         mvcc::put_record(batch, &intent.anchor, intent.attempt, &record.encode());
-        if !Mechanism::RowHandover.is_off() {
+        if !Control::RowHandover.is_off() {
             mvcc::put_version(batch, key, version.ts, version.writer, version.value.as_deref());
         }
         Ok(version)

@@ -4,16 +4,16 @@ use meridian_clock::{Clock, Entropy, SimulatedClock, TaskGroup};
 use meridian_storage::memory::MemoryEngine;
 
 use super::*;
-use crate::api::{Kv as _, LockStrength, LockWait, Locking};
+use crate::api::{LockStrength, LockWait, Locking};
 use crate::request::PointGet;
-use crate::{Config, Node, solo};
+use crate::{Config, Kv, solo};
 
-fn start() -> (Arc<Node>, Arc<solo::Cluster>) {
+fn start() -> (Arc<Kv>, Arc<solo::Cluster>) {
     let clock = Clock::new(Arc::new(SimulatedClock::new(Instant::now(), 1_750_000_000_000_000_000))).unwrap();
     solo::start_with_host(Arc::new(MemoryEngine::new()), clock, &Entropy::seeded(7), TaskGroup::new(), Config::default())
 }
 
-fn header(node: &Node, attempt: u128) -> Header {
+fn header(node: &Kv, attempt: u128) -> Header {
     Header::new(mvcc::AttemptId(attempt), node.gateway.clock.now().latest)
 }
 

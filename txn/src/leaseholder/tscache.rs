@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use meridian_clock::Timestamp;
-use meridian_clock::controls::{self, Control, Mechanism};
+use meridian_clock::controls::{self, Control};
 use meridian_storage::key::INDEX_PREFIX_BYTES;
 use meridian_storage::mvcc::AttemptId;
 use meridian_storage::{Key, Span};
@@ -171,7 +171,7 @@ impl TimestampCache {
     pub fn raise_point(&mut self, key: &Key, ts: Timestamp, attempt: AttemptId) {
         // NOBODY prevents what recovery did not find.
         let prevents = attempt == crate::attempt::NOBODY;
-        if ts <= self.low || controls::off(if prevents { Control::Prevention } else { Control::TimestampCache }) {
+        if ts <= self.low || (if prevents { Control::Prevention } else { Control::TimestampCache }).is_off() {
             return;
         }
         self.young.raise_point(key, Mark { ts, owner: Some(attempt) });
@@ -180,7 +180,7 @@ impl TimestampCache {
 
     /// `attempt` reads `span` at `ts`.
     pub fn raise_span(&mut self, span: &Span, ts: Timestamp, attempt: AttemptId) {
-        if ts <= self.low || span.is_empty() || controls::off(Control::TimestampCache) {
+        if ts <= self.low || span.is_empty() || Control::TimestampCache.is_off() {
             return;
         }
         self.young.raise_span(span, Mark { ts, owner: Some(attempt) });
@@ -212,7 +212,7 @@ impl TimestampCache {
     }
 
     fn rotate(&mut self) {
-        if !Mechanism::EvictedReads.is_off() {
+        if !Control::EvictedReads.is_off() {
             self.low = self.low.max(self.old.highest);
         }
         self.old = std::mem::take(&mut self.young);
@@ -238,7 +238,7 @@ impl TimestampCache {
 
     /// For the successor in a planned lease move (L3).
     pub fn hand_over(&self) -> Bytes {
-        if controls::off(Control::HandOver) {
+        if Control::HandOver.is_off() {
             return postcard::to_stdvec(&Wire { low: Timestamp::ZERO, points: Vec::new(), spans: Vec::new() }).unwrap_or_default().into();
         }
         let generations = [&self.old, &self.young];

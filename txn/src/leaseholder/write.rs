@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use meridian_clock::Timestamp;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_clock::thresholds::BULK_CHECK_ROWS;
 use meridian_replication::api::Lease;
 use meridian_storage::key::INDEX_PREFIX_BYTES;
@@ -258,7 +258,7 @@ impl Leaseholders {
             if !inner.locks.is_free(&span) {
                 return Ok(None);
             }
-            let closed = if controls::off(Control::ClosedTimestamp) { at } else { state.above_closed(&mut inner) };
+            let closed = if Control::ClosedTimestamp.is_off() { at } else { state.above_closed(&mut inner) };
             let floor = at.max(closed).max(self.all_kept()).max(inner.tscache.floor_span(&span, header.attempt));
             let spec = LatchSpec { write_span: Some(span.clone()), ..LatchSpec::default() };
             let mut latches = state.latch(&mut inner, self.next_id(), spec)?;
@@ -400,7 +400,7 @@ impl Leaseholders {
         for span in &spec.reads {
             state.admit_span(&inner, span)?;
         }
-        let mut floor = if controls::off(Control::ClosedTimestamp) { at } else { at.max(state.above_closed(&mut inner)) };
+        let mut floor = if Control::ClosedTimestamp.is_off() { at } else { at.max(state.above_closed(&mut inner)) };
         floor = floor.max(self.all_kept());
         // What was noted is forgotten by the latch; with it, it stays true.
         let known: SmallVec<[Option<Newest>; 4]> = if together && inner.locks.len() <= LOCKS_A_WRITE * writes.len() {
@@ -464,7 +464,7 @@ impl Leaseholders {
 
     /// The timestamp of the version that the attempt wrote, if it lies at or below `from`. It can only lie at or above its snapshot (C1); mostly nothing does.
     fn own_version(&self, header: &Header, key: &Key, from: Timestamp) -> Result<Option<Timestamp>, Blocked> {
-        if controls::off(Control::Replay) {
+        if Control::Replay.is_off() {
             return Ok(None);
         }
         let mut look = mvcc::get(self.reader(), key, from)?;
@@ -568,7 +568,7 @@ impl Leaseholders {
             }
             Landing::Absent | Landing::Fresh(_) if live => return Err(KvError::KeyExists { key: write.key.clone() }.into()),
             Landing::Absent | Landing::Fresh(_) => true,
-            Landing::Version(_) | Landing::Unlocked(_) | Landing::Locked(..) if controls::off(Control::NewestVersion) => true,
+            Landing::Version(_) | Landing::Unlocked(_) | Landing::Locked(..) if Control::NewestVersion.is_off() => true,
             Landing::Version(expected) | Landing::Unlocked(expected) | Landing::Locked(expected, _) if newest == expected => true,
             Landing::Version(None) | Landing::Locked(None, _) => !live,
             // Before version 10 a gateway names a tombstone, which may be collected since. No version from the time of so young a transaction can have been.

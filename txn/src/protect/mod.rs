@@ -53,7 +53,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_clock::sharded::{Sharded, thread_number};
 use meridian_clock::{Clock, ClockInterval, Timestamp};
 use meridian_replication::api::{NodeId, SystemError, SystemKv};
@@ -132,7 +132,7 @@ impl Rules {
 
     /// Below this everything may be collected. `now` was taken before `rows` were read.
     fn horizon(&self, now: ClockInterval, rows: &[Row]) -> Timestamp {
-        let count = |row: &&Row| !self.lapsed(row, now) && !controls::off(Control::Protection);
+        let count = |row: &&Row| !self.lapsed(row, now) && !Control::Protection.is_off();
         mvcc::collection_horizon(now.earliest, self.ttl + self.slack(), rows.iter().filter(count).map(|row| row.timestamp))
     }
 }

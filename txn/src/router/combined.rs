@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
 use futures::future::join_all;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_replication::api::NodeId;
 use meridian_storage::Version;
 
@@ -73,7 +73,7 @@ impl Router {
             let error = KvError::Internal(format!("{node} has answered {} of {} requests", answers.len(), routes.len()));
             return routes.iter().map(|_| Err(SendError::Kv(error.clone()))).collect();
         }
-        if controls::off(Control::CombinedAnswers) {
+        if Control::CombinedAnswers.is_off() {
             answers = vec![answers[0].clone(); routes.len()];
         }
         let taken = routes.into_iter().zip(answers).map(|(route, answer)| async move {

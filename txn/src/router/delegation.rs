@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use futures::future::join_all;
 use meridian_clock::Timestamp;
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_replication::api::NodeId;
 use meridian_storage::Key;
 
@@ -60,7 +60,7 @@ impl Router {
     pub(super) async fn serve_commit(&self, header: &Header, validations: &[Request], writes: &[Request]) -> Delegated {
         let in_order = async {
             let mut newest = Timestamp::ZERO;
-            for answer in self.send_all(header, if Mechanism::DelegatedValidation.is_off() { &[] } else { validations }).await? {
+            for answer in self.send_all(header, if Control::DelegatedValidation.is_off() { &[] } else { validations }).await? {
                 let Response::Valid(compared) = answer else { return Ok(Delegated::Incomplete) };
                 newest = newest.max(compared);
             }

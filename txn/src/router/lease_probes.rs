@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_replication::api::{NodeId, RangeId};
 use tokio::time::{Instant, sleep_until};
 
@@ -41,7 +41,7 @@ impl Router {
         loop {
             let deadline = Instant::now() + CALL_TIMEOUT;
             sleep_until(deadline - PROBE_TIMEOUT).await;
-            if Mechanism::LeaseProbes.is_off() || !Box::pin(self.probe_lease(node, range, forward)).await {
+            if Control::LeaseProbes.is_off() || !Box::pin(self.probe_lease(node, range, forward)).await {
                 return sleep_until(deadline).await;
             }
         }

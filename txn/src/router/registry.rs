@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_clock::sharded::Sharded;
 use meridian_storage::Key;
 use meridian_storage::mvcc::AttemptId;
@@ -166,7 +166,7 @@ impl Registry {
     /// The outcome of `attempt` is decided, and its intents are resolved in the background.
     pub(crate) fn decide(&self, attempt: AttemptId) {
         if let Some(entry) = self.attempts(attempt).get_mut(&attempt) {
-            entry.is_decided = !Mechanism::DecidedAttempts.is_off();
+            entry.is_decided = !Control::DecidedAttempts.is_off();
         }
     }
 

@@ -165,9 +165,9 @@ fn near(turn: &[Record]) -> bool {
 #[derive(Clone, Copy, Debug)]
 struct Counters {
     remote: f64,
-    reply_micros: f64,
+    reply_seconds: f64,
     validations: f64,
-    validation_micros: f64,
+    validation_seconds: f64,
 }
 
 impl Counters {
@@ -179,9 +179,9 @@ impl Counters {
             |name: &str| samples.get(name).map_or(Ok(f64::NAN), |text| text.trim().parse().with_context(|| format!("{name} of {http}")));
         Ok(Counters {
             remote: get("meridian_kv_remote_requests_total")?,
-            reply_micros: get("meridian_txn_reply_wait_microseconds_total")?,
+            reply_seconds: get("meridian_txn_reply_wait_seconds_total")?,
             validations: get("meridian_txn_validations_total")?,
-            validation_micros: get("meridian_txn_validation_microseconds_total")?,
+            validation_seconds: get("meridian_txn_validation_seconds_total")?,
         })
     }
 }
@@ -200,15 +200,15 @@ struct Record {
     /// Requests that left the gateway's node.
     remote: f64,
     retries: u64,
-    reply_micros: f64,
+    reply_seconds: f64,
     validations: f64,
-    validation_micros: f64,
+    validation_seconds: f64,
 }
 
 impl Record {
     fn new() -> Self {
         let latencies = Histogram::new_with_bounds(1, MICROS_MAX, 3).unwrap_or_else(|e| unreachable!("constant bounds: {e}"));
-        Record { latencies, remote: 0.0, retries: 0, reply_micros: 0.0, validations: 0.0, validation_micros: 0.0 }
+        Record { latencies, remote: 0.0, retries: 0, reply_seconds: 0.0, validations: 0.0, validation_seconds: 0.0 }
     }
 
     fn samples(&self) -> u64 {
@@ -222,18 +222,18 @@ impl Record {
 
     fn spent(&mut self, before: Counters, after: Counters) {
         self.remote += after.remote - before.remote;
-        self.reply_micros += after.reply_micros - before.reply_micros;
+        self.reply_seconds += after.reply_seconds - before.reply_seconds;
         self.validations += after.validations - before.validations;
-        self.validation_micros += after.validation_micros - before.validation_micros;
+        self.validation_seconds += after.validation_seconds - before.validation_seconds;
     }
 
     fn merge(&mut self, turn: &Record) {
         // Bounds and digits are the same.
         self.latencies.add(&turn.latencies).unwrap_or_else(|e| unreachable!("histograms of one make: {e}"));
         self.retries += turn.retries;
-        self.reply_micros += turn.reply_micros;
+        self.reply_seconds += turn.reply_seconds;
         self.validations += turn.validations;
-        self.validation_micros += turn.validation_micros;
+        self.validation_seconds += turn.validation_seconds;
     }
 
     fn figures(&self, operation: Operation) -> Figures {
@@ -245,8 +245,8 @@ impl Record {
             retries: self.retries,
             p50_ms: at(0.5),
             p99_ms: at(0.99),
-            reply_wait_ms: per(self.reply_micros / 1e3),
-            validation_ms: per(self.validation_micros / 1e3),
+            reply_wait_ms: per(self.reply_seconds * 1e3),
+            validation_ms: per(self.validation_seconds * 1e3),
             validations: per(self.validations),
         }
     }

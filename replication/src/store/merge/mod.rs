@@ -27,7 +27,7 @@ mod tests;
 
 use std::sync::Arc;
 
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_storage::Span;
 use meridian_storage::engine::{Batch, Space, StorageError};
 use serde::{Deserialize, Serialize};
@@ -212,7 +212,7 @@ impl Replica {
         let Some(Stage::Took { right }) = stage else { return Ok(()) };
         let waits = Stage::Waits { left: self.range, generation: at_generation };
         let beside = self.ctx.map.read().get(*right).is_some_and(|replica| replica.stage().as_ref() == Some(&waits));
-        if !beside && !controls::off(Control::MergeTogether) {
+        if !beside && !Control::MergeTogether.is_off() {
             return Err(StorageError::Corruption(format!("{} takes {right} in, which is not here as a whole", self.range)));
         }
         // M5: its rows stay where they are.

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_storage::key::TABLE_PREFIX;
 use meridian_storage::{Key, Version};
 use serde::{Deserialize, Serialize};
@@ -117,7 +117,7 @@ async fn take_in(ctx: &Arc<Context>, left: &Arc<ReplicaHandle>, right: &Arc<Repl
     }
     let answers = join_all(frozen.replicas.iter().map(|replica| has_on_disk(ctx, replica.node, &frozen))).await;
     let (have, all) = (answers.iter().filter(|has| **has).count(), answers.len());
-    let enough = if controls::off(Control::MergeTogether) { all / 2 + 1 } else { all };
+    let enough = if Control::MergeTogether.is_off() { all / 2 + 1 } else { all };
     if have < enough {
         return Err(AdminError::Invalid(format!("{have} of {all} members of {} have said that they have all of it", frozen.id)));
     }

@@ -1,6 +1,6 @@
 //! Ingested rows are durable ahead of the applied position (Y1). A replay ends in the right state all the same.
 
-use meridian_clock::controls::{Mechanism, switch_off_mechanisms};
+use meridian_clock::controls::{Control, switch_off};
 use meridian_storage::{Engine, Span};
 
 use super::*;
@@ -82,6 +82,6 @@ async fn keeps_rows_of_an_unfinished_snapshot() -> bool {
 #[tokio::test(start_paused = true)]
 async fn the_files_of_an_unfinished_snapshot_are_removed() {
     assert!(!keeps_rows_of_an_unfinished_snapshot().await);
-    let _off = switch_off_mechanisms(&[Mechanism::FlushBeforeIngest]);
+    let _off = switch_off(&[Control::FlushBeforeIngest]);
     assert!(keeps_rows_of_an_unfinished_snapshot().await);
 }

@@ -56,7 +56,6 @@ impl Default for SimulatedOptions {
 
 /// What one process has sent and received for one service.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Traffic {
     /// Messages, requests and answers that it has sent to other nodes.
     pub sent: u64,

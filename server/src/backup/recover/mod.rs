@@ -144,7 +144,7 @@ fn report(survivors: &[Survivor], plan: &Plan, destinations: &Destinations) {
     }
     // The boundary of a range may be the key of a row.
     let hex = |key: &Key| match destinations.is_main(key) {
-        true => key.iter().map(|byte| format!("{byte:02x}")).collect::<String>(),
+        true => hex::encode(key),
         false => "(hidden)".to_owned(),
     };
     for span in &lost {

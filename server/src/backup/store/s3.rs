@@ -3,9 +3,11 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use backon::{ExponentialBuilder, Retryable};
 use futures::stream::{self, StreamExt};
 use meridian_sql::error::{Result, SqlError, SqlState};
 use object_store::aws::{AmazonS3, Checksum};
@@ -13,7 +15,7 @@ use object_store::list::{PaginatedListOptions, PaginatedListStore};
 use object_store::path::Path as ObjectPath;
 use object_store::{ClientOptions, ObjectStore, ObjectStoreExt, PutMode, PutPayload, RetryConfig};
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::s3_config::BucketConfig;
 use super::s3_retry::{Failure, Remedy, Timeout, xml_element};
@@ -23,8 +25,12 @@ use crate::backup::blocking;
 /// A request is repeated for so long, and gets at least so many attempts.
 const RETRY_FOR: Duration = Duration::from_secs(30);
 const ATTEMPTS_MIN: u32 = 3;
-/// The pause between two attempts doubles from the first to the second of these.
-const RETRY_PAUSE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(3));
+/// The pauses between attempts. Jitter makes each up to twice as long.
+const BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(Duration::from_millis(50))
+    .with_max_delay(Duration::from_millis(1500))
+    .with_jitter()
+    .without_max_times();
 /// S3's limit of names in one request.
 const DELETED_AT_ONCE: usize = 1000;
 /// A page of a listing, or a request that deletes files, gets as much time as a transfer of this size.
@@ -88,30 +94,30 @@ impl S3 {
     where
         F: Future<Output = Result<T, Failure>>,
     {
-        let (began, mut attempts, mut timeout, mut pause) = (Instant::now(), 0, Timeout::FIRST, RETRY_PAUSE.0);
-        loop {
-            let client = self.bucket.client.lock().clone();
-            let failure = match send(client.s3.clone(), timeout).await {
+        let (began, attempts, timeout) = (Instant::now(), AtomicU32::new(0), Mutex::new(Timeout::FIRST));
+        let attempt = || async {
+            let (client, limit) = (self.bucket.client.lock().clone(), *timeout.lock());
+            let failure = match send(client.s3.clone(), limit).await {
                 Ok(answer) => return Ok(answer),
                 Err(failure) => failure,
             };
-            attempts += 1;
-            let is_exhausted = attempts >= ATTEMPTS_MIN && began.elapsed() >= RETRY_FOR;
-            if is_exhausted || !self.bucket.apply(failure.remedy(), &client).await {
-                let code = match failure.status() {
-                    Some(404) => SqlState::UNDEFINED_FILE,
-                    Some(401 | 403) => SqlState::INSUFFICIENT_PRIVILEGE,
-                    _ => SqlState::IO_ERROR,
-                };
-                let reason = reason(&failure.text(), &client.secrets);
-                return Err(SqlError::new(code, format!("could not {action} \"{}\": {reason}", self.path(name))));
-            }
             if matches!(failure, Failure::NoAnswer(_)) {
-                timeout = timeout.doubled();
+                *timeout.lock() = limit.doubled();
             }
-            sleep(pause.mul_f64(rand::random_range(0.5..1.0))).await;
-            pause = RETRY_PAUSE.1.min(2 * pause);
-        }
+            let is_exhausted = attempts.fetch_add(1, Ordering::Relaxed) + 1 >= ATTEMPTS_MIN && began.elapsed() >= RETRY_FOR;
+            let is_retryable = !is_exhausted && self.bucket.apply(failure.remedy(), &client).await;
+            Err((self.error(action, name, &failure, &client), is_retryable))
+        };
+        attempt.retry(BACKOFF).when(|(_, is_retryable)| *is_retryable).await.map_err(|(error, _)| error)
+    }
+
+    fn error(&self, action: &str, name: &str, failure: &Failure, client: &Client) -> SqlError {
+        let code = match failure.status() {
+            Some(404) => SqlState::UNDEFINED_FILE,
+            Some(401 | 403) => SqlState::INSUFFICIENT_PRIVILEGE,
+            _ => SqlState::IO_ERROR,
+        };
+        SqlError::new(code, format!("could not {action} \"{}\": {}", self.path(name), reason(&failure.text(), &client.secrets)))
     }
 }
 

@@ -10,6 +10,7 @@
 
 use std::collections::BTreeMap;
 
+use ini::{Ini, ParseOption};
 use object_store::aws::AmazonS3Builder;
 
 const ENDPOINT: &str = "endpoint_url";
@@ -27,18 +28,14 @@ pub(super) struct BucketConfig(BTreeMap<&'static str, String>);
 impl BucketConfig {
     /// The section of `bucket` in the text of the file.
     pub fn find(text: &str, bucket: &str) -> Result<BucketConfig, String> {
-        let (mut found, mut section) = (None, None);
-        for (line, number) in text.lines().map(str::trim).zip(1..).filter(|(line, _)| !line.is_empty() && !line.starts_with(['#', ';'])) {
-            if let Some(name) = line.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
-                section = Some(name.trim());
-                continue;
-            }
-            let setting = line
-                .split_once('=')
-                .and_then(|(name, value)| Some((SETTINGS.into_iter().find(|known| *known == name.trim())?, value.trim())));
-            let is_valid = |value: &str| section.is_some() && !value.is_empty() && value.bytes().all(|byte| byte.is_ascii_graphic());
-            let Some((name, value)) = setting.filter(|(_, value)| is_valid(value)) else {
-                return Err(format!("line {number} is neither [BUCKET] nor NAME = VALUE below one; the names are {}", SETTINGS.join(", ")));
+        let malformed = |line| format!("line {line} is neither [BUCKET] nor NAME = VALUE below one; the names are {}", SETTINGS.join(", "));
+        let verbatim = ParseOption { enabled_quote: false, enabled_escape: false, ..ParseOption::default() };
+        let file = Ini::load_from_str_opt(text.trim_end(), verbatim).map_err(|error| malformed(error.line))?;
+        let mut found = None;
+        for (section, (name, value)) in file.iter().flat_map(|(section, settings)| settings.iter().map(move |each| (section, each))) {
+            let is_valid = section.is_some() && !value.is_empty() && value.bytes().all(|byte| byte.is_ascii_graphic());
+            let Some(name) = SETTINGS.into_iter().find(|known| *known == name && is_valid) else {
+                return Err(malformed(line_number(text, name, value)));
             };
             if section == Some(bucket) {
                 found.get_or_insert_with(BTreeMap::new).insert(name, value.to_owned());
@@ -92,6 +89,15 @@ impl BucketConfig {
     }
 }
 
+/// The line of a setting. The parser joins a line without `=` to the name that follows it.
+fn line_number(text: &str, name: &str, value: &str) -> usize {
+    let is_it = |line: &str| match name.split_once('\n') {
+        Some((first, _)) => line == first.trim(),
+        None => line.starts_with(name) && line.ends_with(value),
+    };
+    text.lines().map(str::trim).take_while(|line| !is_it(line)).count() + 1
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -105,6 +111,8 @@ mod tests {
             (format!("[a]\n{keys}"), "no settings for bucket \"b\""),
             (format!("[a]\n{keys}[b]\nregion = eu"), "a bucket needs either"),
             (format!("[b]\n{keys}hush"), "line 4 is neither"),
+            (format!("[b]\nhush\n{keys}"), "line 2 is neither"),
+            (format!("[b]\n{keys}hush==\n"), "line 4 is neither"),
             (keys.to_owned(), "line 1 is neither"),
             (format!("[b]\n{keys}endpoint_url = http://id:hush@127.0.0.1"), "endpoint_url is not"),
         ];

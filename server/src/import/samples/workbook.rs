@@ -129,12 +129,6 @@ fn package(sheets: &[Sheet], codes: &[&str], is_1904: bool) -> Vec<u8> {
     zip(&files)
 }
 
-fn crc32(data: &[u8]) -> u32 {
-    !data
-        .iter()
-        .fold(!0_u32, |crc, byte| (0..8).fold(crc ^ u32::from(*byte), |crc, _| (crc >> 1) ^ (0xedb8_8320 & (crc & 1).wrapping_neg())))
-}
-
 /// An archive of files that are stored as they are.
 fn zip(files: &[(String, String)]) -> Vec<u8> {
     let (mut out, mut directory) = (vec![], vec![]);
@@ -143,7 +137,7 @@ fn zip(files: &[(String, String)]) -> Vec<u8> {
         let size = (text.len() as u32).to_le_bytes();
         // Version, flags, method, time, date (1980-01-01), checksum, both sizes, lengths of name and extra field.
         let mut entry = vec![20, 0, 0, 0, 0, 0, 0, 0, 0x21, 0];
-        entry.extend(crc32(text.as_bytes()).to_le_bytes());
+        entry.extend(crc32fast::hash(text.as_bytes()).to_le_bytes());
         entry.extend([size, size].concat());
         entry.extend((name.len() as u16).to_le_bytes());
         entry.extend([0, 0]);

@@ -10,9 +10,10 @@ use meridian_clock::Timestamp;
 use meridian_storage::key::{KEY_MAX, prefix_end};
 use meridian_storage::mvcc::ExportedVersion;
 use meridian_storage::{Key, Span, Version};
+use meridian_txn::Txn;
 use meridian_txn::api::span_config::borders::border_key;
 use meridian_txn::api::span_config::span_config_rows;
-use meridian_txn::api::{CountState, Expect, KvTxn, LockStrength, LockWait, Locking};
+use meridian_txn::api::{CountState, Expect, LockStrength, LockWait, Locking};
 
 use super::colocation::{Buckets, area, ordinary_key};
 use super::descriptor::{FIRST_USER_OID, Oid, RelationDescriptor, RelationKind};
@@ -279,7 +280,7 @@ impl CatalogStore {
     }
 }
 
-async fn replace_catalog(txn: &mut dyn KvTxn, mut rows: BTreeMap<Key, Bytes>) -> Result<()> {
+async fn replace_catalog(txn: &mut Txn, mut rows: BTreeMap<Key, Bytes>) -> Result<()> {
     let (version, _) = read_version(txn, Some(Locking { strength: LockStrength::NoKeyUpdate, wait: LockWait::Block(None) })).await?;
     let mut present = Vec::new();
     // Descriptors, names, and the marks of migrations.

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use imbl::{OrdMap, OrdSet, Vector};
 use meridian_storage::{Key, Version};
-use meridian_txn::api::{Expect, Fingerprint, Known, Kv, KvTxn, LockStrength, LockWait, Locking};
+use meridian_txn::api::{Expect, Fingerprint, Known, LockStrength, LockWait, Locking};
+use meridian_txn::{Kv, Txn};
 
 use super::colocation::Buckets;
 use super::descriptor::*;
@@ -391,8 +392,7 @@ impl CatalogChanges {
         self.garbage.push(Garbage { storage, index: None, partition: None });
     }
 
-    /// Has the next flush call `KvTxn::declare_new_storage`.
-    #[doc(hidden)]
+    /// Has the next flush call `Txn::declare_new_storage`.
     pub fn note_new_storage(&mut self, prefix: Vec<u8>) {
         self.new_storage.push(prefix.into());
     }
@@ -444,12 +444,12 @@ impl CatalogChanges {
     }
 
     /// Has ranges made for new tables whose rows may not be everywhere. Before [`CatalogChanges::flush`].
-    pub async fn prepare_ranges(&mut self, kv: &dyn Kv, txn: &mut dyn KvTxn) -> Result<()> {
+    pub async fn prepare_ranges(&mut self, kv: &Kv, txn: &mut Txn) -> Result<()> {
         self.placing.prepare(&self.snapshot, kv, txn).await
     }
 
     /// Puts what changed since the last flush into the buffer of `txn`, and gives the new snapshot a version of its own.
-    pub async fn flush(&mut self, txn: &mut dyn KvTxn) -> Result<Arc<CatalogSnapshot>> {
+    pub async fn flush(&mut self, txn: &mut Txn) -> Result<Arc<CatalogSnapshot>> {
         self.drop_orphaned_comments();
         self.touched.clear();
         self.new_storage.drain(..).for_each(|prefix| txn.declare_new_storage(prefix));
@@ -490,7 +490,7 @@ impl CatalogChanges {
     /// committed meanwhile do no harm as long as this one looked at nothing that they changed; whoever commits one waits here for whoever is about to.
     ///
     /// Answers the catalog as it will be if the commit succeeds, unless others have changed it too.
-    pub async fn seal(&self, txn: &mut dyn KvTxn, wait: LockWait) -> Result<Option<CatalogSnapshot>> {
+    pub async fn seal(&self, txn: &mut Txn, wait: LockWait) -> Result<Option<CatalogSnapshot>> {
         if self.written.is_empty() {
             return Ok(None);
         }

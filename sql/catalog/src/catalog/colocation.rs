@@ -40,7 +40,6 @@ pub type BucketPrefix = [u8; INDEX_PREFIX_BYTES];
 
 /// The buckets that an index has its entries in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Buckets {
     /// The database of its table.
     pub database: Oid,

@@ -14,8 +14,6 @@ use serde::{Deserialize, Serialize};
 
 use super::advice::{ColumnAdvice, ReplicaIdentity};
 use super::collation::CollationDescriptor;
-#[allow(deprecated)]
-pub use super::deprecated::{ColumnMore, DatabaseMore, IndexMore, RelationMore, RoleMore, SchemaMore};
 use super::locality::{Regions, TableLocality, Zone};
 pub use super::partition::descriptor::{Division, OnlyOf, OwnIndex, Part, PartRows, PartitionBound, PartitionOf, Partitioned, RangeBound};
 use super::trigger::Triggers;
@@ -83,7 +81,7 @@ pub struct DatabaseDescriptor {
     pub has_simple_citext_folding: bool,
     /// `IS_TEMPLATE false` of `template0` or `template1`, which can then be dropped.
     pub is_unmarked_template: bool,
-    /// It was created with `ENCODING 'SQL_ASCII'`. Its texts are UTF-8 like those of any database.
+    /// An earlier release created it with `ENCODING 'SQL_ASCII'`. Its texts are UTF-8 like those of any database.
     pub is_sql_ascii: bool,
     /// `CREATE EVENT TRIGGER`
     pub event_triggers: Vec<super::event_trigger::EventTrigger>,
@@ -228,7 +226,7 @@ pub struct RelationDescriptor {
     pub comment: Option<String>,
     /// What it is.
     pub kind: RelationKind,
-    /// `UNLOGGED`: only shown, since every row is as durable as any other.
+    /// `UNLOGGED`: change streams skip the table. Its rows are as durable as any other.
     pub unlogged: bool,
     /// Writers take the table's locks first ([`super::table_locks`]).
     pub lockable: bool,

@@ -2,7 +2,8 @@
 //!
 //! An unqualified name finds these objects in every database, with or without `CREATE EXTENSION`. Once the extension is created they are also found
 //! under its schema, and the system catalog shows them there. Printed definitions name that schema where PostgreSQL would need it, so a dump loads
-//! there. Stored texts do not name it, so the extension can move.
+//! there. Stored texts do not name it, so the extension can move. The overloads of `citext` are the exception: a client's statement finds
+//! them only as it would in PostgreSQL (`plan::bind::citext`).
 //!
 //! The objects of some extensions exist only in a database that has created them ([`must_be_created`]). The search path finds their types like those
 //! of users. Their functions and operators are found under any search path, since stored texts have no schema for them.
@@ -10,6 +11,8 @@
 use meridian_storage::Version;
 use sqlparser::ast::{self, BinaryOperator, Expr, Spanned};
 
+use super::descriptor::Oid;
+use super::snapshot::CatalogSnapshot;
 use super::types::syntax;
 use crate::functions::registry::needs_extension;
 use crate::functions::{all_functions, extension_of, functions_named, operators_named, quote_ident};
@@ -33,8 +36,8 @@ const fn built_in(name: &'static str, version: &'static str, comment: &'static s
     BuiltInExtension { name, version, comment }
 }
 
-/// Those of cluster version 8, by name. See [`all_extensions`].
-pub const EXTENSIONS: [BuiltInExtension; 18] = [
+/// All built-in extensions, by name.
+pub const EXTENSIONS: &[BuiltInExtension] = &[
     built_in("amcheck", "1.3", "compares indexes with their tables"),
     built_in("bloom", "1.0", "accepts indexes declared with USING bloom"),
     built_in("btree_gin", "1.3", "lets GIN indexes include scalar columns"),
@@ -46,6 +49,7 @@ pub const EXTENSIONS: [BuiltInExtension; 18] = [
     built_in("hstore", "1.8", "hstore: a map from text to text in one value"),
     built_in("intarray", "1.5", "set operations and queries over integer arrays"),
     built_in("ltree", "1.2", "ltree: paths in a tree of labels"),
+    built_in(pg_cron::EXTENSION, "1.6", "runs SQL on a schedule, once in the cluster"),
     built_in("pg_stat_statements", "1.10", "counts and times the statements of all nodes"),
     built_in("pg_trgm", "1.6", "fuzzy text matching by shared three-letter sequences"),
     built_in("pgcrypto", "1.3", "digests, HMACs, password hashes and random bytes"),
@@ -53,17 +57,8 @@ pub const EXTENSIONS: [BuiltInExtension; 18] = [
     built_in("tablefunc", "1.0", "pivot tables and walks through hierarchies"),
     built_in("unaccent", "1.1", "unaccent(): strips diacritics from text"),
     built_in("uuid-ossp", "1.1", "functions that create UUIDs"),
+    built_in("vector", "0.8.1", "vector, halfvec and sparsevec, with indexes for nearest-neighbor search"),
 ];
-
-const VECTOR: BuiltInExtension = built_in("vector", "0.8.1", "vector, halfvec and sparsevec, with indexes for nearest-neighbor search");
-
-const PG_CRON: BuiltInExtension = built_in(pg_cron::EXTENSION, "1.6", "runs SQL on a schedule, once in the cluster");
-
-/// All built-in extensions, by name.
-pub fn all_extensions() -> impl Iterator<Item = &'static BuiltInExtension> {
-    let (before, after) = EXTENSIONS.split_at(EXTENSIONS.partition_point(|extension| extension.name < PG_CRON.name));
-    before.iter().chain([&PG_CRON]).chain(after).chain([&VECTOR])
-}
 
 /// The cluster version from which a database may create an extension.
 pub fn available_since(extension: &str) -> Version {
@@ -107,6 +102,12 @@ pub fn has_operator(schema: &str, symbol: &str) -> bool {
 fn is_citext_operator(symbol: &str) -> bool {
     ["~<~", "~<=~", "~>~", "~>=~"].contains(&symbol)
         || operators_named(symbol).iter().any(|operator| extension_of(operator.function.oid) == Some("citext"))
+}
+
+/// The schema in which a database has created `citext`, unless that is `pg_catalog`, which every search path has.
+pub fn citext_schema(catalog: &CatalogSnapshot, database: Oid) -> Option<&str> {
+    let extension = catalog.databases.get(&database)?.extensions.iter().find(|extension| extension.name == "citext")?;
+    Some(catalog.schemas.get(&extension.schema)?.name.as_str()).filter(|schema| *schema != "pg_catalog")
 }
 
 /// Whether an operator is written so that it cannot be one of `citext`: with the schema `pg_catalog`, unless the extension is there.

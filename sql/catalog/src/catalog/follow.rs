@@ -17,7 +17,8 @@ use bytes::Bytes;
 use meridian_clock::{Timestamp, heavy};
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
-use meridian_txn::api::{Columns, Get, Got, KvTxn, Locking, Scan, TxnOptions};
+use meridian_txn::Txn;
+use meridian_txn::api::{Columns, Get, Got, Locking, Scan, TxnOptions};
 
 use super::descriptor::Oid;
 use super::log::{ChangeLog, Changed};
@@ -76,7 +77,7 @@ impl Cache {
 impl CatalogStore {
     /// The catalog as `txn` sees it. Looks at one key when the gateway has it, reads what changed when it has an earlier one. The transaction depends on none of
     /// these reads: see [`CatalogSnapshot::known`].
-    pub async fn snapshot(&self, txn: &mut dyn KvTxn) -> Result<Arc<CatalogSnapshot>> {
+    pub async fn snapshot(&self, txn: &mut Txn) -> Result<Arc<CatalogSnapshot>> {
         if let Some(current) = self.current(txn) {
             return Ok(current);
         }
@@ -86,7 +87,7 @@ impl CatalogStore {
         outcome
     }
 
-    async fn catch_up(&self, txn: &mut dyn KvTxn) -> Result<Arc<CatalogSnapshot>> {
+    async fn catch_up(&self, txn: &mut Txn) -> Result<Arc<CatalogSnapshot>> {
         let (version, log) = read_version(txn, None).await?;
         if let Some(found) = self.cache.read().find(version) {
             return Ok(found);
@@ -110,7 +111,7 @@ impl CatalogStore {
     }
 
     /// The same without waiting for anything: this node knows the version, and it is one at hand.
-    pub fn current(&self, txn: &mut dyn KvTxn) -> Option<Arc<CatalogSnapshot>> {
+    pub fn current(&self, txn: &mut Txn) -> Option<Arc<CatalogSnapshot>> {
         let known = self.kv.watched_at(txn.read_timestamp()).or_else(|| {
             txn.glance(true);
             let known = txn.read_known(&VERSION_KEY);
@@ -181,12 +182,12 @@ impl CatalogStore {
 }
 
 /// A log; empty if there is none.
-pub(super) async fn read_log(txn: &mut dyn KvTxn, key: &Key) -> Result<ChangeLog> {
+pub(super) async fn read_log(txn: &mut Txn, key: &Key) -> Result<ChangeLog> {
     read(txn, key.clone()).await?.map_or_else(|| Ok(ChangeLog::default()), |bytes| decode("log of the catalog", &bytes))
 }
 
 /// Version and log of the catalog: as of the transaction's snapshot, or the newest, locked.
-pub(super) async fn read_version(txn: &mut dyn KvTxn, lock: Option<Locking>) -> Result<(u64, ChangeLog)> {
+pub(super) async fn read_version(txn: &mut Txn, lock: Option<Locking>) -> Result<(u64, ChangeLog)> {
     let get = |key: &Key| Get { key: key.clone(), columns: Columns::All, lock };
     match &txn.get(vec![get(&VERSION_KEY), get(&LOG_KEY)]).await?[..] {
         [Got::Value(Some(version)), Got::Value(log)] => {
@@ -198,7 +199,7 @@ pub(super) async fn read_version(txn: &mut dyn KvTxn, lock: Option<Locking>) -> 
 }
 
 /// Calls `take` with every row whose key begins with `tail`.
-pub(super) async fn each_row(txn: &mut dyn KvTxn, tail: &[u8], mut take: impl FnMut(&Key, &Bytes) -> Result<()>) -> Result<()> {
+pub(super) async fn each_row(txn: &mut Txn, tail: &[u8], mut take: impl FnMut(&Key, &Bytes) -> Result<()>) -> Result<()> {
     let mut span = Some(Span::prefix(catalog_key(tail)));
     while let Some(rest) = span {
         let scan = Scan {
@@ -224,7 +225,7 @@ pub(super) fn oid_at_end(key: &Key) -> Option<Oid> {
 }
 
 /// The whole catalog.
-async fn load(txn: &mut dyn KvTxn) -> Result<CatalogSnapshot> {
+async fn load(txn: &mut Txn) -> Result<CatalogSnapshot> {
     let mut snapshot = CatalogSnapshot::default();
     each_row(txn, b"d", |_, value| snapshot.insert_stored(value)).await?;
     for table in load_statistics(txn).await? {
@@ -235,7 +236,7 @@ async fn load(txn: &mut dyn KvTxn) -> Result<CatalogSnapshot> {
 }
 
 /// A later catalog than `before`, in which only `objects` are others.
-async fn follow(txn: &mut dyn KvTxn, before: &CatalogSnapshot, objects: BTreeSet<Changed>) -> Result<CatalogSnapshot> {
+async fn follow(txn: &mut Txn, before: &CatalogSnapshot, objects: BTreeSet<Changed>) -> Result<CatalogSnapshot> {
     let mut snapshot = before.clone();
     let objects: Vec<(Kind, Oid)> = objects.into_iter().filter_map(|(letter, oid)| Some((Kind::of_letter(letter)?, oid))).collect();
     for some in objects.chunks(FOLLOWED_AT_ONCE) {
@@ -262,7 +263,8 @@ mod tests {
     use meridian_clock::{Clock, Entropy, SimulatedClock, TaskGroup};
     use meridian_storage::Version;
     use meridian_storage::memory::MemoryEngine;
-    use meridian_txn::api::{Expect, Kv, LockWait};
+    use meridian_txn::Kv;
+    use meridian_txn::api::{Expect, LockWait};
     use meridian_txn::solo;
     use rand::Rng as _;
 
@@ -272,7 +274,7 @@ mod tests {
     use crate::catalog::statistics::{TableStatistics, bump_version};
     use crate::catalog::store::Descriptor;
 
-    fn kv() -> Arc<dyn Kv> {
+    fn kv() -> Arc<Kv> {
         let physical = Arc::new(SimulatedClock::new(tokio::time::Instant::now(), 1_750_000_000_000_000_000));
         solo::start(Arc::new(MemoryEngine::new()), Clock::new(physical).unwrap(), &Entropy::seeded(7), TaskGroup::new())
     }

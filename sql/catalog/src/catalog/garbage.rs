@@ -230,7 +230,8 @@ mod tests {
     use bytes::Bytes;
     use meridian_clock::{Clock, Entropy, SimulatedClock, TaskGroup};
     use meridian_storage::memory::MemoryEngine;
-    use meridian_txn::api::{Expect, Kv};
+    use meridian_txn::Kv;
+    use meridian_txn::api::Expect;
     use meridian_txn::{Config, solo};
 
     use super::*;
@@ -312,6 +313,6 @@ mod tests {
         let clock = Clock::new(physical).unwrap();
         let config = Config { gc_ttl: TTL, gc_period: Duration::from_secs(1), ..Config::default() };
         let (node, _) = solo::start_with_host(Arc::new(MemoryEngine::new()), clock, &Entropy::seeded(7), TaskGroup::new(), config);
-        CatalogStore::new(node as Arc<dyn Kv>)
+        CatalogStore::new(node as Arc<Kv>)
     }
 }

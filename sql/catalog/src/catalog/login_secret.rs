@@ -4,7 +4,8 @@
 //! a true one would be, and nobody outside can tell it from one. The secret is laid down by the first node that needs it, and never changes.
 
 use meridian_storage::Key;
-use meridian_txn::api::{Columns, Expect, Get, Got, KvTxn};
+use meridian_txn::Txn;
+use meridian_txn::api::{Columns, Expect, Get, Got};
 use sha2::{Digest, Sha256};
 
 use super::keys::{CATALOG_STORAGE, table_prefix};
@@ -20,7 +21,7 @@ pub struct LoginSecret([u8; 32]);
 
 impl LoginSecret {
     /// The stored secret, if the cluster has one.
-    pub async fn read(txn: &mut dyn KvTxn) -> Result<Option<LoginSecret>> {
+    pub async fn read(txn: &mut Txn) -> Result<Option<LoginSecret>> {
         let got = txn.get(vec![Get { key: secret_key(), columns: Columns::All, lock: None }]).await?.pop();
         let Some(Got::Value(Some(stored))) = got else { return Ok(None) };
         let secret = stored[..].try_into().map_err(|_| SqlError::new(SqlState::DATA_CORRUPTED, "the login secret has a wrong length"))?;

@@ -54,7 +54,6 @@ mod compatibility;
 pub mod constraint;
 pub mod database_restore;
 pub mod dependencies;
-mod deprecated;
 pub mod descriptor;
 pub mod distribution;
 pub mod event_trigger;
@@ -71,7 +70,6 @@ mod log;
 pub mod login_secret;
 mod migrations;
 pub mod names;
-#[doc(hidden)]
 pub mod new_storage;
 pub mod not_null;
 pub mod object_locks;
@@ -103,9 +101,3 @@ pub mod user_objects;
 pub mod uses;
 pub mod vector_index;
 pub mod xmin;
-
-/// The former module of some descriptor types.
-#[deprecated(note = "moved to `descriptor`")]
-pub mod additions {
-    pub use super::deprecated::*;
-}

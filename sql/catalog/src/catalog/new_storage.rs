@@ -1,4 +1,4 @@
-//! Storage that a transaction loads before its commit publishes it (`KvTxn::ingest`).
+//! Storage that a transaction loads before its commit publishes it (`Txn::ingest`).
 //!
 //! A failed load leaves rows for a while, and in backups for good. So no later table or index may get their prefix. Storage ids are OIDs, which a
 //! rollback does not give back. The ordinary ids of indexes do come back, so an index that is ingested gets an id that contains an OID.
@@ -44,7 +44,6 @@ pub fn is_replaceable(catalog: &CatalogSnapshot, relation: &RelationDescriptor) 
 
 impl CatalogChanges {
     /// Moves an empty table to the unused id `storage`.
-    #[doc(hidden)]
     pub fn replace_storage(&mut self, mut relation: RelationDescriptor, storage: Oid) {
         let RelationKind::Table(table) = &mut relation.kind else { return };
         let old = std::mem::replace(&mut table.storage_id, storage);

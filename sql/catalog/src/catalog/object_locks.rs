@@ -1,4 +1,4 @@
-//! Which objects a statement locks, and in which modes. The locks themselves are those of `meridian_txn::api::ObjectLocks`.
+//! Which objects a statement locks, and in which modes. The locks themselves are those of `meridian_txn::ObjectLocks`.
 //!
 //! ```text
 //!   statement                            table         other locks

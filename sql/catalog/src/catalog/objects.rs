@@ -44,12 +44,13 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// The kinds that have descriptors at cluster version 7.
-    pub const DESCRIBED: [Kind; 6] = [Kind::Database, Kind::Schema, Kind::Relation, Kind::Role, Kind::Comment, Kind::Type];
+    /// The kinds that have descriptors.
+    const DESCRIBED: &[Kind] =
+        &[Kind::Database, Kind::Schema, Kind::Relation, Kind::Role, Kind::Comment, Kind::Type, Kind::Routines, Kind::UserObjects];
 
     /// The kind with descriptors that has this letter.
     pub fn of_letter(letter: u8) -> Option<Kind> {
-        Kind::DESCRIBED.into_iter().chain([Kind::Routines, Kind::UserObjects]).find(|kind| kind.letter() == letter)
+        Kind::DESCRIBED.iter().copied().find(|kind| kind.letter() == letter)
     }
 
     /// The letter that stands for it in keys.

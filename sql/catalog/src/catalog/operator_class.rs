@@ -60,19 +60,12 @@ pub(super) const fn of_vectors(method: &'static str, name: &'static str, takes: 
     Class { default: false, ..of_extension("vector", method, name, takes) }
 }
 
-const VECTOR_ORDERS: [Class; 3] = [
-    of_extension("vector", "btree", "vector_ops", &["vector"]),
-    of_extension("vector", "btree", "halfvec_ops", &["halfvec"]),
-    of_extension("vector", "btree", "sparsevec_ops", &["sparsevec"]),
-];
-
 /// The classes that exist only in a database that has created their extension.
 pub fn created_classes() -> impl Iterator<Item = &'static Class> {
-    EXTENSION_CLASSES.iter().chain(&VECTOR_ORDERS).chain(&super::vector_index::CLASSES)
+    EXTENSION_CLASSES.iter().chain(&super::vector_index::CLASSES)
 }
 
-/// Those of [`created_classes`] that cluster version 8 has.
-pub const EXTENSION_CLASSES: [Class; 8] = [
+const EXTENSION_CLASSES: &[Class] = &[
     of_extension("ltree", "btree", "ltree_ops", &["ltree"]),
     of_extension("ltree", "gist", "gist_ltree_ops", &["ltree"]),
     of_extension("ltree", "gist", "gist__ltree_ops", &["_ltree"]),
@@ -81,6 +74,9 @@ pub const EXTENSION_CLASSES: [Class; 8] = [
     of_extension("intarray", "gist", "gist__int_ops", &["_int4"]),
     Class { default: false, ..of_extension("intarray", "gist", "gist__intbig_ops", &["_int4"]) },
     Class { default: false, ..of_extension("intarray", "gin", "gin__int_ops", &["_int4"]) },
+    of_extension("vector", "btree", "vector_ops", &["vector"]),
+    of_extension("vector", "btree", "halfvec_ops", &["halfvec"]),
+    of_extension("vector", "btree", "sparsevec_ops", &["sparsevec"]),
 ];
 
 /// Types whose values `btree_gin` and `btree_gist` bring to `gin` and `gist`, with the names that the latter has for them in its classes.

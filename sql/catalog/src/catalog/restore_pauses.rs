@@ -36,7 +36,6 @@ impl CatalogImage {
 
 /// The table `cron.job` of one database.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct CronTable {
     /// The database.
     pub database: Oid,

@@ -45,7 +45,6 @@ pub fn renewal(relation: &RelationDescriptor) -> Option<String> {
 
 /// A table's parameters, with the defaults of those that it lacks.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct RowTtl {
     /// When a row expires, as SQL.
     pub expiration: String,

@@ -15,7 +15,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use meridian_storage::grown::{self, Writer};
 use meridian_storage::{Key, Version};
-use meridian_txn::api::{Expect, Fingerprint, KvTxn, TxnOptions};
+use meridian_txn::Txn;
+use meridian_txn::api::{Expect, Fingerprint, TxnOptions};
 
 use super::descriptor::Oid;
 use super::distribution::{Known, StoredDetail};
@@ -94,7 +95,7 @@ struct Changed {
     taken_until: i64,
 }
 
-async fn read_changed(txn: &mut dyn KvTxn, table: Oid) -> Result<Changed> {
+async fn read_changed(txn: &mut Txn, table: Oid) -> Result<Changed> {
     read(txn, changes_key(table)).await?.map_or_else(|| Ok(Changed::default()), |bytes| decode("count of changes", &bytes))
 }
 
@@ -206,7 +207,7 @@ impl CatalogStore {
         Ok(())
     }
 
-    async fn new_statistics(&self, txn: &mut dyn KvTxn, seen: u64) -> Result<Option<(Vec<TableStatistics>, u64)>> {
+    async fn new_statistics(&self, txn: &mut Txn, seen: u64) -> Result<Option<(Vec<TableStatistics>, u64)>> {
         let log = read_log(txn, &STATISTICS_LOG_KEY).await?;
         if log.last() <= seen {
             return Ok(None);
@@ -229,7 +230,7 @@ impl CatalogStore {
 }
 
 /// Raises the version within `txn`.
-pub(super) async fn bump_version(txn: &mut dyn KvTxn) -> Result<()> {
+pub(super) async fn bump_version(txn: &mut Txn) -> Result<()> {
     let version: u64 = match read(txn, VERSION_KEY.clone()).await? {
         Some(bytes) => decode("catalog version", &bytes)?,
         None => 0,
@@ -259,7 +260,7 @@ impl CatalogSnapshot {
 }
 
 /// All statistics that are stored.
-pub(super) async fn load_statistics(txn: &mut dyn KvTxn) -> Result<Vec<TableStatistics>> {
+pub(super) async fn load_statistics(txn: &mut Txn) -> Result<Vec<TableStatistics>> {
     let mut found: BTreeMap<Oid, TableStatistics> = BTreeMap::new();
     each_row(txn, b"s", |key, value| {
         let Some(table) = oid_at_end(key) else { return Ok(()) };

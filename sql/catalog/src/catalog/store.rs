@@ -30,7 +30,8 @@ use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
 use meridian_storage::{Key, Span, Version};
-use meridian_txn::api::{Columns, Expect, Fingerprint, Get, Got, Known, Kv, KvError, KvTxn, LockWait, TxnOptions};
+use meridian_txn::api::{Columns, Expect, Fingerprint, Get, Got, Known, KvError, LockWait, TxnOptions};
+use meridian_txn::{Kv, Txn};
 use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
 
@@ -196,7 +197,7 @@ pub(super) fn encode<T: Serialize>(value: &T) -> Result<Bytes> {
 /// The catalog of one gateway. Shared by all its sessions.
 #[derive(Debug)]
 pub struct CatalogStore {
-    pub(super) kv: Arc<dyn Kv>,
+    pub(super) kv: Arc<Kv>,
     pub(super) cache: RwLock<Cache>,
     /// Held while the changes of the catalog are read, so that one session reads them for all.
     pub(super) following: tokio::sync::Mutex<()>,
@@ -212,7 +213,7 @@ pub struct CatalogStore {
 
 impl CatalogStore {
     /// A catalog over `kv`; nothing is read until it is used.
-    pub fn new(kv: Arc<dyn Kv>) -> Self {
+    pub fn new(kv: Arc<Kv>) -> Self {
         let home = Home::new(&*kv);
         kv.watch(VERSION_KEY.clone());
         let (cache, following, elsewhere, added_rows) = Default::default();
@@ -225,7 +226,7 @@ impl CatalogStore {
     }
 
     /// The store below.
-    pub fn kv(&self) -> &Arc<dyn Kv> {
+    pub fn kv(&self) -> &Arc<Kv> {
         &self.kv
     }
 
@@ -316,7 +317,7 @@ impl CatalogStore {
         }
     }
 
-    async fn set_verifier_in(&self, txn: &mut dyn KvTxn, user: &str, verifier: String) -> Result<()> {
+    async fn set_verifier_in(&self, txn: &mut Txn, user: &str, verifier: String) -> Result<()> {
         let catalog = self.snapshot(txn).await?;
         let Some(role) = catalog.role_named(user) else {
             return Err(SqlError::new(SqlState::UNDEFINED_OBJECT, format!("role \"{user}\" does not exist")));
@@ -327,7 +328,7 @@ impl CatalogStore {
     }
 
     /// Commits changes of `catalog` that no session has made.
-    pub(super) async fn commit_changes(&self, txn: &mut dyn KvTxn, catalog: &CatalogSnapshot, mut changes: CatalogChanges) -> Result<()> {
+    pub(super) async fn commit_changes(&self, txn: &mut Txn, catalog: &CatalogSnapshot, mut changes: CatalogChanges) -> Result<()> {
         let at = txn.read_timestamp();
         txn.rely_on(&changes.take_relied(), catalog.stored.whole(), at);
         changes.flush(txn).await?;
@@ -341,7 +342,7 @@ impl CatalogStore {
     /// Runs a transaction of our own, again while it meets retryable errors.
     pub async fn internal<T, F>(&self, mut work: F) -> Result<T>
     where
-        F: for<'a> FnMut(&'a mut dyn KvTxn) -> futures::future::BoxFuture<'a, Result<T>> + Send,
+        F: for<'a> FnMut(&'a mut Txn) -> futures::future::BoxFuture<'a, Result<T>> + Send,
         T: Send,
     {
         let mut txn = self.kv.begin(TxnOptions::default());
@@ -370,7 +371,7 @@ impl CatalogStore {
     }
 }
 
-pub(super) async fn read(txn: &mut dyn KvTxn, key: Key) -> Result<Option<Bytes>> {
+pub(super) async fn read(txn: &mut Txn, key: Key) -> Result<Option<Bytes>> {
     match txn.get(vec![Get { key, columns: Columns::All, lock: None }]).await?.pop() {
         Some(Got::Value(value)) => Ok(value),
         _ => Err(SqlError::internal("a read without a lock was skipped")),
@@ -412,13 +413,6 @@ pub fn public_schema_access() -> (Oid, Grants) {
     let item = |grantee, held| AclItem { grantee, grantor: owner, held, grantable: Privileges::NONE };
     let items = vec![item(owner, Privileges::USAGE | Privileges::CREATE), item(PUBLIC, Privileges::USAGE)];
     (owner, Grants::Listed(items))
-}
-
-/// [`public_schema_access`], with the privileges in an otherwise empty descriptor.
-#[deprecated(note = "use `public_schema_access`")]
-pub fn public_schema() -> (Oid, SchemaDescriptor) {
-    let (owner, grants) = public_schema_access();
-    (owner, SchemaDescriptor { owner, grants, ..SchemaDescriptor::default() })
 }
 
 impl CatalogSnapshot {

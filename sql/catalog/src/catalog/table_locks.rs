@@ -23,7 +23,8 @@ use std::time::Duration;
 
 use meridian_storage::Key;
 use meridian_storage::key::TABLE_PREFIX;
-use meridian_txn::api::{Columns, Get, KvError, KvTxn, LockStrength, LockWait, Locking, TxnOptions};
+use meridian_txn::Txn;
+use meridian_txn::api::{Columns, Get, KvError, LockStrength, LockWait, Locking, TxnOptions};
 use rustc_hash::FxHashSet;
 
 use super::descriptor::{Oid, ReferentialAction, RelationDescriptor, RelationKind};
@@ -157,7 +158,7 @@ pub(super) fn with_rows(catalog: &CatalogSnapshot, relation: Oid) -> Option<&Arc
     Some(found)
 }
 
-/// The tables that LOCK TABLE means by a relation: of a view, those that it reads.
+/// The relations that LOCK TABLE locks for `relation`: a table and its children, or a view and the views and tables that it reads.
 pub fn meant(catalog: &CatalogSnapshot, relation: &RelationDescriptor) -> Result<Vec<Oid>> {
     let refused = match &relation.kind {
         RelationKind::Table(_) if relation.materialized.is_some() => Some("materialized views"),
@@ -168,19 +169,22 @@ pub fn meant(catalog: &CatalogSnapshot, relation: &RelationDescriptor) -> Result
         let error = SqlError::new(SqlState::WRONG_OBJECT_TYPE, format!("cannot lock relation \"{}\"", relation.name));
         return Err(error.detail(format!("This operation is not supported for {kind}.")));
     }
-    let (mut tables, mut seen, mut rest) = (vec![], FxHashSet::default(), vec![relation.id]);
+    let (mut locked, mut seen, mut rest) = (vec![], FxHashSet::default(), vec![relation.id]);
     while let Some(next) = rest.pop() {
         let Some(relation) = with_rows(catalog, next).filter(|relation| seen.insert(relation.id)) else { continue };
         match &relation.kind {
             RelationKind::Table(_) if relation.materialized.is_none() => {
-                tables.push(relation.id);
+                locked.push(relation.id);
                 rest.extend(relation.heirs.iter().rev());
             }
-            RelationKind::View(view) => rest.extend(view.depends_on.iter().rev()),
+            RelationKind::View(view) => {
+                locked.push(relation.id);
+                rest.extend(view.depends_on.iter().rev());
+            }
             _ => {}
         }
     }
-    Ok(tables)
+    Ok(locked)
 }
 
 /// Whether those who write a table take its locks.
@@ -266,7 +270,7 @@ impl CatalogStore {
         }
     }
 
-    async fn mark(&self, txn: &mut dyn KvTxn, tables: &[Oid], lockable: bool) -> Result<()> {
+    async fn mark(&self, txn: &mut Txn, tables: &[Oid], lockable: bool) -> Result<()> {
         if !lockable {
             let wait = LockWait::Block(Some(UNMARK_WAIT));
             let get = |(key, strength): Lock| Get { key, columns: Columns::Existence, lock: Some(Locking { strength, wait }) };

@@ -4,7 +4,8 @@
 //! new database is what a copy of them would be. `template0` refuses connections.
 
 use meridian_storage::Version;
-use meridian_txn::api::{KvTxn, TxnOptions};
+use meridian_txn::Txn;
+use meridian_txn::api::TxnOptions;
 
 use super::descriptor::{DatabaseDescriptor, Oid, PUBLIC_SCHEMA_OID, ROOT_ROLE_OID, SchemaDescriptor};
 use super::snapshot::CatalogSnapshot;
@@ -73,7 +74,7 @@ impl CatalogStore {
         outcome
     }
 
-    async fn add_templates_in(&self, txn: &mut dyn KvTxn) -> Result<()> {
+    async fn add_templates_in(&self, txn: &mut Txn) -> Result<()> {
         let catalog = self.snapshot(txn).await?;
         let mut changes = CatalogChanges::new(&catalog);
         missing(&catalog).into_iter().for_each(|descriptor| changes.put(descriptor));

@@ -16,7 +16,8 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use meridian_storage::Key;
-use meridian_txn::api::{Expect, Kv, KvTxn};
+use meridian_txn::api::Expect;
+use meridian_txn::{Kv, Txn};
 
 use super::descriptor::*;
 use super::follow::each_row;
@@ -37,7 +38,7 @@ pub(super) struct Home {
 
 impl Home {
     /// This node, whose life begins now.
-    pub fn new(kv: &dyn Kv) -> Self {
+    pub fn new(kv: &Kv) -> Self {
         Home { node: kv.node().0, life: kv.now().as_raw() }
     }
 
@@ -245,7 +246,7 @@ impl CatalogStore {
     }
 }
 
-pub(super) async fn discard(txn: &mut dyn KvTxn, note: Key, storage: Oid) -> Result<()> {
+pub(super) async fn discard(txn: &mut Txn, note: Key, storage: Oid) -> Result<()> {
     // The note of a table that was being restored names its buckets.
     let buckets = read(txn, note.clone()).await?.unwrap_or_default();
     txn.put(garbage_key(Garbage { storage, index: None, partition: None }), buckets, Expect::AsRead)?;
@@ -319,8 +320,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn one_session_sees_them_and_the_catalog_stays() {
         let physical = Arc::new(SimulatedClock::new(tokio::time::Instant::now(), 1_750_000_000_000_000_000));
-        let kv: Arc<dyn Kv> =
-            solo::start(Arc::new(MemoryEngine::new()), Clock::new(physical).unwrap(), &Entropy::seeded(7), TaskGroup::new());
+        let kv: Arc<Kv> = solo::start(Arc::new(MemoryEngine::new()), Clock::new(physical).unwrap(), &Entropy::seeded(7), TaskGroup::new());
         let store = CatalogStore::new(kv.clone());
         store.bootstrap().await.unwrap();
         let mut txn = kv.begin(TxnOptions::default());

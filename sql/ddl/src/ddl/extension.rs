@@ -7,7 +7,7 @@ use super::DdlRun;
 use super::names::display;
 use super::remove::dependents;
 use crate::catalog::descriptor::*;
-use crate::catalog::extension::{all_extensions, available_since, must_be_created, required_by};
+use crate::catalog::extension::{EXTENSIONS, available_since, must_be_created, required_by};
 use crate::catalog::store::Descriptor;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{CreateExtension, DropObjects, ExtensionAction};
@@ -39,8 +39,8 @@ impl DdlRun<'_> {
             }
             return Err(SqlError::new(SqlState::DUPLICATE_OBJECT, message));
         }
-        let Some(extension) = all_extensions().find(|e| e.name == name) else {
-            let known: Vec<&str> = all_extensions().map(|e| e.name).filter(|name| *name != "plpgsql").collect();
+        let Some(extension) = EXTENSIONS.iter().find(|e| e.name == name) else {
+            let known: Vec<&str> = EXTENSIONS.iter().map(|e| e.name).filter(|name| *name != "plpgsql").collect();
             return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, format!("extension \"{name}\" is not available"))
                 .hint(format!("These are built in: {}.", known.join(", "))));
         };
@@ -116,7 +116,7 @@ impl DdlRun<'_> {
     pub(super) fn alter_extension(&mut self, name: &str, action: &ExtensionAction) -> Result<()> {
         let mut database = self.current_database()?;
         let at = database.extensions.iter().position(|e| e.name == name);
-        let built_in = all_extensions().find(|e| e.name == name && (at.is_some() || name == "plpgsql"));
+        let built_in = EXTENSIONS.iter().find(|e| e.name == name && (at.is_some() || name == "plpgsql"));
         let Some(built_in) = built_in else { return self.no_extension(name, false) };
         match (action, at) {
             (ExtensionAction::Update(Some(version)), _) if version != built_in.version => {
@@ -174,7 +174,7 @@ impl DdlRun<'_> {
         names.sort_by_key(|name| required_by(name).is_none());
         for name in &names {
             let needs_it = |other: &&str| required_by(other) == Some(name.as_str()) && self.has_extension(other);
-            let requiring: Vec<&str> = all_extensions().map(|other| other.name).filter(needs_it).collect();
+            let requiring: Vec<&str> = EXTENSIONS.iter().map(|other| other.name).filter(needs_it).collect();
             if name == "unaccent" {
                 self.drop_unaccent_users(what, cascade)?;
             }

@@ -228,30 +228,22 @@ pub trait Analyzer: Sync {
     fn constant(&self, catalog: &CatalogSnapshot, expr: &ast::Expr, ty: DataType, typmod: i32) -> Result<Constant>;
     /// Checks an expression that is to be a key of an index of `table`.
     fn index_expression(&self, catalog: &CatalogSnapshot, table: &RelationDescriptor, expr: &ast::Expr) -> Result<IndexExpression>;
-    /// What collations mean for a stored expression of `table`. An analyzer that knows no collations finds none.
-    fn collation_effect(&self, _catalog: &CatalogSnapshot, _table: &TableDescriptor, _text: &str) -> Result<CollationEffect> {
-        Ok(CollationEffect::default())
-    }
+    /// What collations mean for a stored expression of `table`.
+    fn collation_effect(&self, catalog: &CatalogSnapshot, table: &TableDescriptor, text: &str) -> Result<CollationEffect>;
     /// The columns of a query, its text with every name qualified, and the relations it reads.
     fn query(&self, catalog: &CatalogSnapshot, query: &Parsed) -> Result<QueryShape>;
     /// The collation of each column of a query. A column with `None`, or without an entry, has the default one.
-    fn collations(&self, _catalog: &CatalogSnapshot, _query: &Parsed) -> Result<Vec<Option<String>>> {
-        Ok(Vec::new())
-    }
+    fn collations(&self, catalog: &CatalogSnapshot, query: &Parsed) -> Result<Vec<Option<String>>>;
     /// The same for a table that is filled with the query's rows, whose columns may have more modifiers than a view's.
-    fn executed_query(&self, catalog: &CatalogSnapshot, query: &Parsed) -> Result<QueryShape> {
-        self.query(catalog, query)
-    }
+    fn executed_query(&self, catalog: &CatalogSnapshot, query: &Parsed) -> Result<QueryShape>;
     /// Checks the `WHEN` condition of a trigger of `relation`, and returns its pinned text.
     fn trigger_condition(
         &self,
-        _catalog: &CatalogSnapshot,
-        _relation: &RelationDescriptor,
-        _source: &crate::front::Source,
-        _condition: &ast::Expr,
-    ) -> Result<String> {
-        Err(SqlError::unsupported("a trigger with a condition here"))
-    }
+        catalog: &CatalogSnapshot,
+        relation: &RelationDescriptor,
+        source: &crate::front::Source,
+        condition: &ast::Expr,
+    ) -> Result<String>;
 }
 
 /// Whether a default can be filled in without touching rows.
@@ -405,10 +397,8 @@ impl DdlRun<'_> {
             Ddl::Trigger(statement) => Box::pin(self.change_trigger(statement)).await?,
             Ddl::EventTrigger(statement) => Box::pin(self.change_event_trigger(statement)).await?,
             Ddl::Collation(statement) => Box::pin(self.change_collation(statement)).await?,
-            Ddl::UserObjects(statement) => match crate::front::statement::ReplicationStatement::of(ddl)? {
-                Some(statement) => Box::pin(self.change_replication(&statement)).await?,
-                None => Box::pin(self.change_user_objects(statement)).await?,
-            },
+            Ddl::UserObjects(statement) => Box::pin(self.change_user_objects(statement)).await?,
+            Ddl::Replication { statement, .. } => Box::pin(self.change_replication(statement)).await?,
             Ddl::Regions(statement) => Box::pin(self.change_regions(statement)).await?,
             Ddl::Rights(statement) => Box::pin(self.change_rights(statement)).await?,
             Ddl::SplitAt { .. } => return Err(SqlError::internal("SPLIT AT is not a catalog change")),
@@ -480,6 +470,7 @@ pub fn command_tag(ddl: &Ddl) -> &'static str {
             CollationStatement::Alter { .. } => "ALTER COLLATION",
         },
         Ddl::UserObjects(statement) => statement.tag,
+        Ddl::Replication { tag, .. } => tag,
         Ddl::Regions(statement) => statement.tag(),
         Ddl::Rights(statement) => statement.tag(),
         Ddl::SplitAt { .. } => "a schema change",

@@ -12,7 +12,6 @@ use super::{settle, walk};
 use crate::plan::node::{Node, Plan};
 
 /// A plan that is ready for any number of runs, which then need not walk it. [`super::open_compiled`] begins one.
-#[non_exhaustive]
 pub struct CompiledPlan {
     pub(super) plan: Arc<Plan>,
     pub(super) point: Option<PointPlan>,

@@ -13,7 +13,8 @@ use futures::FutureExt as _;
 use meridian_clock::Rng;
 pub use meridian_sql_catalog::system_tables::SystemTables;
 use meridian_storage::{Key, Span};
-use meridian_txn::api::{Expect, Get, Got, Kv, KvError, KvTxn, LockWait, Page, Scan};
+use meridian_txn::api::{Expect, Get, Got, KvError, LockWait, Page, Scan};
+use meridian_txn::{Kv, Txn};
 use rustc_hash::FxHashMap;
 
 use super::cancel::CancelToken;
@@ -100,7 +101,7 @@ pub trait ExecutorFunctions: Send {
     }
 
     /// `pg_logical_emit_message`, called in `txn`.
-    async fn emit_message(&mut self, _args: &[Datum], _txn: &mut dyn KvTxn) -> Result<Datum> {
+    async fn emit_message(&mut self, _args: &[Datum], _txn: &mut Txn) -> Result<Datum> {
         Err(SqlError::unsupported("pg_logical_emit_message() here"))
     }
 
@@ -120,7 +121,7 @@ pub trait ExecutorFunctions: Send {
     }
 
     /// The transaction's locks at the gateways, if the session lends them.
-    fn object_locks(&mut self) -> Option<&mut meridian_txn::api::ObjectLocks> {
+    fn object_locks(&mut self) -> Option<&mut meridian_txn::ObjectLocks> {
         None
     }
 
@@ -159,9 +160,9 @@ pub trait TableExpressions: Send + Sync {
 /// What the session lends for one call of `next`.
 pub struct ExecContext<'a> {
     /// The transaction.
-    pub txn: &'a mut dyn KvTxn,
+    pub txn: &'a mut Txn,
     /// The store, for what lives outside the transaction (sequences).
-    pub kv: Arc<dyn Kv>,
+    pub kv: Arc<Kv>,
     /// Values of `$1`, `$2`, ….
     pub params: Arc<[Datum]>,
     /// Settings that functions see.
@@ -312,7 +313,7 @@ impl ExecContext<'_> {
         outcome.or_else(|error| self.cancel.check().and(Err(kv_error(error))))
     }
 
-    /// `KvTxn::get`, given up on cancellation.
+    /// `Txn::get`, given up on cancellation.
     pub async fn get(&mut self, gets: Vec<Get>) -> Result<Vec<Got>> {
         if gets.is_empty() {
             return Ok(Vec::new());
@@ -339,7 +340,7 @@ impl ExecContext<'_> {
         Ok(got)
     }
 
-    /// `KvTxn::scan`, given up on cancellation. Large values of the columns that the scan names are in its rows.
+    /// `Txn::scan`, given up on cancellation. Large values of the columns that the scan names are in its rows.
     pub async fn scan(&mut self, scan: Scan) -> Result<Page> {
         self.scan_page(scan, false).await
     }
@@ -353,7 +354,7 @@ impl ExecContext<'_> {
         }
     }
 
-    /// What `KvTxn::scan` answers, or `KvTxn::scan_snapshot_rows` if `of_snapshot`.
+    /// What `Txn::scan` answers, or `Txn::scan_snapshot_rows` if `of_snapshot`.
     pub(super) async fn scan_stored(&mut self, scan: Scan, of_snapshot: bool) -> Result<Result<Page, KvError>> {
         let read = if of_snapshot { self.txn.scan_snapshot_rows(scan) } else { self.txn.scan(scan) };
         self.cancel.run(reading(self.functions.monitor(), read)).await
@@ -369,12 +370,12 @@ impl ExecContext<'_> {
         Ok(page)
     }
 
-    /// `KvTxn::scan_snapshot_rows`, given up on cancellation.
+    /// `Txn::scan_snapshot_rows`, given up on cancellation.
     pub async fn scan_snapshot_rows(&mut self, scan: Scan) -> Result<Page> {
         self.scan_page(scan, true).await
     }
 
-    /// `KvTxn::check_not_moved`, given up on cancellation.
+    /// `Txn::check_not_moved`, given up on cancellation.
     pub async fn check_not_moved(&mut self, keys: &[Key]) -> Result<()> {
         if keys.is_empty() {
             return Ok(());
@@ -383,19 +384,19 @@ impl ExecContext<'_> {
         self.outcome(outcome)
     }
 
-    /// See `KvTxn::lock_absent`.
+    /// See `Txn::lock_absent`.
     pub(crate) async fn lock_absent(&mut self, keys: &[Key], lock: meridian_txn::api::Locking) -> Result<Vec<Got>> {
         let outcome = self.cancel.run(reading(self.functions.monitor(), self.txn.lock_absent(keys, lock))).await?;
         self.outcome(outcome)
     }
 
-    /// `KvTxn::locked_by_others`, given up on cancellation.
+    /// `Txn::locked_by_others`, given up on cancellation.
     pub async fn locked_by_others(&mut self, span: Span) -> Result<Option<Vec<Key>>> {
         let outcome = self.cancel.run(self.txn.locked_by_others(span)).await?;
         self.outcome(outcome)
     }
 
-    /// `KvTxn::scan_many`, given up on cancellation.
+    /// `Txn::scan_many`, given up on cancellation.
     pub async fn scan_many(&mut self, scans: Vec<Scan>) -> Result<Vec<Page>> {
         let asked = if scans.iter().any(may_have_references) { scans.clone() } else { Vec::new() };
         let outcome = self.cancel.run(reading(self.functions.monitor(), self.txn.scan_many(scans))).await?;
@@ -431,7 +432,7 @@ impl ExecContext<'_> {
         Ok(pages)
     }
 
-    /// `KvTxn::scan_ranges`, given up on cancellation.
+    /// `Txn::scan_ranges`, given up on cancellation.
     pub async fn scan_ranges(&mut self, span: Span, most: usize) -> Result<Vec<Span>> {
         let outcome = self.cancel.run(self.txn.scan_ranges(span, most)).await?;
         self.outcome(outcome)

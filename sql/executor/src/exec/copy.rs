@@ -1,7 +1,7 @@
 //! Bulk loading (COPY FROM, and INSERT of many rows): rows written in batches with the checks of INSERT and its foreign key notes.
 //!
 //! A load that fits one batch is written as an INSERT would: one batched locking read of its unique keys, then the buffer. A longer one is laid early
-//! (`KvTxn::lay`): its rows become index entries as they come, batch after batch goes out as intents that must be new, while the next one is parsed. So an
+//! (`Txn::lay`): its rows become index entries as they come, batch after batch goes out as intents that must be new, while the next one is parsed. So an
 //! error may come a few batches after the row that is to blame; the entries of the last batches are kept to name it.
 //!
 //! A large load into new storage writes no intents (`ingest`).

@@ -109,7 +109,6 @@ pub trait Operator: Send {
         false
     }
     /// The scan whose rows this operator locks or changes, if it holds none of them.
-    #[doc(hidden)]
     fn source_scan(&mut self) -> Option<&mut scan::ScanOperator> {
         None
     }
@@ -133,7 +132,6 @@ pub trait Columnar: Send {
         false
     }
     /// [`Operator::source_scan`]
-    #[doc(hidden)]
     fn source_scan(&mut self) -> Option<&mut scan::ScanOperator> {
         None
     }
@@ -260,7 +258,6 @@ impl Execution {
     }
 
     /// The state of a statement that can be a load. With [`ExecState::allow_storage_request`], [`Self::next`] returns an empty batch when it asks.
-    #[doc(hidden)]
     pub fn load_state(&mut self) -> Option<&mut ExecState> {
         self.operators.as_mut().filter(|operators| matches!(operators.plan.node, Node::Insert(_))).map(|operators| &mut operators.state)
     }

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use meridian_clock::Rng;
-use meridian_txn::api::KvTxn;
+use meridian_txn::Txn;
 
 use super::context::ExecContext;
 use super::fk::DeferredChecks;
@@ -20,7 +20,7 @@ use crate::types::Datum;
 /// The parts of the session that an [`ExecContext`] borrows.
 pub struct Borrowed<'a> {
     /// [`ExecContext::txn`]
-    pub txn: &'a mut dyn KvTxn,
+    pub txn: &'a mut Txn,
     /// [`ExecContext::sequences`]
     pub sequences: &'a mut Sequences,
     /// [`ExecContext::deferred`]

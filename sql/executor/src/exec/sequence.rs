@@ -12,7 +12,7 @@
 //! A transaction that has written the row itself (ALTER SEQUENCE … RESTART, TRUNCATE … RESTART IDENTITY) goes on from there in its own write buffer. Others count on
 //! in the old row until it commits; if it never does, it has not been.
 //!
-//! [`Kv::count`]: meridian_txn::api::Kv::count
+//! [`Kv::count`]: meridian_txn::Kv::count
 
 use bytes::Bytes;
 use meridian_storage::mvcc::AttemptId;
@@ -58,7 +58,6 @@ pub struct Sequences {
 
 /// What `currval` and `lastval` answered at some moment.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct CurrentValues {
     current: imbl::OrdMap<Oid, i64>,
     last: Option<Oid>,

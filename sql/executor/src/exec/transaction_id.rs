@@ -4,7 +4,8 @@
 //! needs one: when it is asked for it, or writes a table that records `xmin` (`catalog::xmin`). A new attempt takes a new ID.
 
 use meridian_storage::row::{ColumnValue, RowReader, RowWriter};
-use meridian_txn::api::{CountRule, Kv, KvTxn, OPEN_IDS, RetryCause, SessionId};
+use meridian_txn::api::{CountRule, OPEN_IDS, RetryCause, SessionId};
+use meridian_txn::{Kv, Txn};
 
 use super::context::{ExecContext, kv_error, table_of};
 use super::scan::layout::IndexLayout;
@@ -25,7 +26,7 @@ const FIRST_NORMAL_XID: u32 = 3;
 const RULE: CountRule = CountRule { start: FIRST_NORMAL_XID as i64, increment: 1, min: 0, max: i64::MAX, cycle: false };
 
 /// The ID that the present attempt of `txn` has taken.
-pub fn assigned(sequences: &Sequences, txn: &dyn KvTxn) -> Option<u64> {
+pub fn assigned(sequences: &Sequences, txn: &Txn) -> Option<u64> {
     sequences.transaction_id.filter(|(attempt, _)| *attempt == txn.attempt()).map(|(_, id)| id)
 }
 
@@ -33,7 +34,7 @@ pub fn assigned(sequences: &Sequences, txn: &dyn KvTxn) -> Option<u64> {
 ///
 /// # Errors
 /// `0A000` before cluster version 8.
-pub async fn assign(kv: &dyn Kv, _: SessionId, txn: &mut dyn KvTxn, sequences: &mut Sequences) -> Result<u64> {
+pub async fn assign(kv: &Kv, _: SessionId, txn: &mut Txn, sequences: &mut Sequences) -> Result<u64> {
     if let Some(id) = assigned(sequences, txn) {
         return Ok(id);
     }
@@ -47,7 +48,7 @@ pub async fn assign(kv: &dyn Kv, _: SessionId, txn: &mut dyn KvTxn, sequences: &
     }
 }
 
-fn require_ids(kv: &dyn Kv) -> Result<()> {
+fn require_ids(kv: &Kv) -> Result<()> {
     if kv.version().allows(SINCE) {
         Ok(())
     } else {
@@ -89,7 +90,7 @@ fn snapshot_of(mut open: Vec<u64>, mut xmax: u64, own: Option<u64>) -> Snapshot 
 ///
 /// # Errors
 /// `0A000` before cluster version 8.
-pub async fn draw(kv: &dyn Kv, session: SessionId, txn: &mut dyn KvTxn) -> Result<u64> {
+pub async fn draw(kv: &Kv, session: SessionId, txn: &mut Txn) -> Result<u64> {
     require_ids(kv)?;
     loop {
         let grant = kv.count(session, &sequence_key(COUNTER), &RULE, 1).await.map_err(kv_error)?;
@@ -103,7 +104,7 @@ pub async fn draw(kv: &dyn Kv, session: SessionId, txn: &mut dyn KvTxn) -> Resul
 }
 
 /// So many new values of `xid`, for transactions that have committed without one.
-pub async fn draw_many(kv: &dyn Kv, count: usize) -> Result<Vec<u32>> {
+pub async fn draw_many(kv: &Kv, count: usize) -> Result<Vec<u32>> {
     let mut ids = Vec::with_capacity(count);
     while ids.len() < count {
         let grant = kv.count(SessionId::NONE, &sequence_key(COUNTER), &RULE, (count - ids.len()) as u64).await.map_err(kv_error)?;

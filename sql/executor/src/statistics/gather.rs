@@ -6,7 +6,7 @@ use std::sync::Arc;
 use meridian_clock::Rng;
 pub use meridian_sql_catalog::analyze_options::distinct_option;
 use meridian_storage::{Span, Version};
-use meridian_txn::api::{Kv, KvTxn};
+use meridian_txn::{Kv, Txn};
 
 use super::objects::Request;
 use super::sample::{Reader, Sample};
@@ -36,9 +36,9 @@ const ROWS_A_VALUE: usize = 300;
 /// What gathering needs.
 pub struct Gatherer<'a> {
     /// In which transaction.
-    pub txn: &'a mut dyn KvTxn,
+    pub txn: &'a mut Txn,
     /// The store below.
-    pub kv: Arc<dyn Kv>,
+    pub kv: Arc<Kv>,
     /// Whether to stop.
     pub cancel: CancelToken,
     /// Randomness.

@@ -17,7 +17,8 @@ use meridian_clock::Rng;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::row::{ColumnValue, has_references, references};
 use meridian_storage::{Key, Span};
-use meridian_txn::api::{Columns, Kv, KvError, KvTxn, Page, Scan};
+use meridian_txn::api::{Columns, KvError, Page, Scan};
+use meridian_txn::{Kv, Txn};
 use rand::Rng as _;
 
 use super::WIDE_BYTES;
@@ -93,9 +94,9 @@ impl Sample {
 /// What reading rows needs.
 pub struct Reader<'a> {
     /// In which transaction.
-    pub txn: &'a mut dyn KvTxn,
+    pub txn: &'a mut Txn,
     /// The store below.
-    pub kv: Arc<dyn Kv>,
+    pub kv: Arc<Kv>,
     /// Whether to stop.
     pub cancel: CancelToken,
     /// Randomness.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use futures::future::join_all;
 use meridian_clock::Rng;
 use meridian_storage::{Key, Span, Version};
-use meridian_txn::api::Kv;
+use meridian_txn::Kv;
 use rand::Rng as _;
 
 use super::sample::{PASS_ROWS, Reader, scan};
@@ -58,7 +58,7 @@ impl Counting {
 }
 
 /// At most `parts` pieces of a stratum, of about the same size.
-async fn pieces_of(kv: Arc<dyn Kv>, Stratum { span, is_here }: Stratum, parts: usize) -> Vec<Stratum> {
+async fn pieces_of(kv: Arc<Kv>, Stratum { span, is_here }: Stratum, parts: usize) -> Vec<Stratum> {
     let cuts: Vec<Key> = if parts < 2 {
         Vec::new()
     } else if is_here {

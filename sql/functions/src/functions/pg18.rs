@@ -119,25 +119,6 @@ fn input_error_info(cx: &EvalContext<'_>, x: &[Datum]) -> Result<Datum> {
     Ok(Datum::Record(Record::anonymous(values, [DataType::TEXT; 4], Some(names))))
 }
 
-/// The lookup table of a reflected 32-bit CRC.
-const fn crc_table(polynomial: u32) -> [u32; 256] {
-    let mut table = [0; 256];
-    let mut step = 0;
-    while step < 256 * 8 {
-        let crc = if step % 8 == 0 { (step / 8) as u32 } else { table[step / 8] };
-        table[step / 8] = (crc >> 1) ^ if crc & 1 == 1 { polynomial } else { 0 };
-        step += 1;
-    }
-    table
-}
-
-static CRC32: [u32; 256] = crc_table(0xedb8_8320);
-static CRC32C: [u32; 256] = crc_table(0x82f6_3b78);
-
-fn crc(table: &[u32; 256], data: &[u8]) -> Datum {
-    Datum::Int8(i64::from(!data.iter().fold(u32::MAX, |crc, byte| (crc >> 8) ^ table[usize::from(crc as u8 ^ byte)])))
-}
-
 /// Reverses the first dimension.
 fn reverse_array(value: &Datum) -> Result<Datum> {
     let given = array(value)?;
@@ -191,8 +172,8 @@ pub(super) const ENTRIES: &[Entry] = &[
         let ty = DataType(oid(&x[0])?);
         Ok(ty.info().map_or(Datum::Null, |_| Datum::Oid(ty.base().0)))
     }),
-    s("crc32_bytea", |_, x| Ok(crc(&CRC32, bytes(&x[0])?))),
-    s("crc32c_bytea", |_, x| Ok(crc(&CRC32C, bytes(&x[0])?))),
+    s("crc32_bytea", |_, x| Ok(Datum::Int8(crc32fast::hash(bytes(&x[0])?).into()))),
+    s("crc32c_bytea", |_, x| Ok(Datum::Int8(crc32c::crc32c(bytes(&x[0])?).into()))),
     s("bytea_reverse", |_, x| Ok(Datum::Bytea(bytes(&x[0])?.iter().rev().copied().collect::<Vec<u8>>().into()))),
     s("array_reverse", |_, x| reverse_array(&x[0])),
     s("to_bin32", |_, x| Ok(txt(format!("{:b}", i4(&x[0])?)))),

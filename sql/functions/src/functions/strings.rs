@@ -181,13 +181,9 @@ fn format(ctx: &EvalContext<'_>, types: &[DataType], x: &[Datum]) -> Result<Datu
     Ok(txt(out))
 }
 
-fn hex(b: &[u8]) -> String {
-    b.iter().flat_map(|v| [v >> 4, v & 15]).map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])).collect()
-}
-
 fn encode(b: &[u8], how: &str) -> Result<Datum> {
     Ok(txt(match how.to_ascii_lowercase().as_str() {
-        "hex" => hex(b),
+        "hex" => hex::encode(b),
         "base64" => {
             use base64::Engine;
             // Lines of 76 characters, as in MIME.

@@ -11,7 +11,6 @@ use crate::types::{DataType, Datum};
 
 /// What one column of the key equals.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct KeyValue<'p> {
     /// In a lookup join it is over the left row.
     pub expr: &'p Expr,

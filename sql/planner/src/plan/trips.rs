@@ -16,7 +16,6 @@ pub const FRESH_VALUES: [&str; 3] = ["gen_random_uuid", "unique_rowid", "uuid_ge
 
 /// The expected trips of a statement and its commit.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct TripEstimate {
     /// Their number, if the rows that the statement looks up by key are in the gateway's region.
     pub trips: u32,

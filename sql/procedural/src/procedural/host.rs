@@ -120,13 +120,9 @@ pub trait Host {
     /// The value of an expression.
     async fn value(&mut self, sql: SqlId, frame: &Frame) -> Result<Typed>;
     /// The same, if the host can compute it at once: it has done so before, and has run no statement since.
-    fn ready_value(&mut self, _sql: SqlId, _frame: &Frame) -> Option<Result<Typed>> {
-        None
-    }
+    fn ready_value(&mut self, sql: SqlId, frame: &Frame) -> Option<Result<Typed>>;
     /// [`Host::ready_value`] of an expression that is known to be a plain `boolean`, `smallint`, `integer` or `bigint`, and to raise no error.
-    fn ready_arithmetic(&self, _sql: SqlId, _frame: &Frame) -> Option<Datum> {
-        None
-    }
+    fn ready_arithmetic(&self, sql: SqlId, frame: &Frame) -> Option<Datum>;
     /// Runs a query to the row of this number, and keeps as many rows; 0: to its end, and keeps none. What changes rows runs to its end, and two are kept.
     async fn run(&mut self, sql: SqlId, frame: &Frame, rows_max: u64) -> Result<Outcome>;
     /// The same with a text that the block has made, and values for `$1`, `$2`, ….
@@ -136,33 +132,19 @@ pub trait Host {
     /// The same with a text that the block has made.
     async fn rows_of_text(&mut self, text: &str, values: &[Typed]) -> Result<Rows>;
     /// The rows of a loop's query. The host may return only the first ones, and compute the others in [`Self::more_rows`].
-    async fn loop_rows(&mut self, sql: SqlId, frame: &Frame) -> Result<Rows> {
-        self.rows(sql, frame).await
-    }
+    async fn loop_rows(&mut self, sql: SqlId, frame: &Frame) -> Result<Rows>;
     /// The same with a text that the block has made.
-    async fn loop_rows_of_text(&mut self, text: &str, values: &[Typed]) -> Result<Rows> {
-        self.rows_of_text(text, values).await
-    }
+    async fn loop_rows_of_text(&mut self, text: &str, values: &[Typed]) -> Result<Rows>;
     /// Computes further rows of a loop. `may_end`: the transaction may end next, so none may be left to compute if it can.
-    async fn more_rows(&mut self, _rows: &mut Rows, _may_end: bool) -> Result<()> {
-        Ok(())
-    }
+    async fn more_rows(&mut self, rows: &mut Rows, may_end: bool) -> Result<()>;
     /// If the expression is `variable[index] := value` or `array_append(variable, value)` and is ready: the index (`None` to append) and the value.
-    fn ready_element(&mut self, _sql: SqlId, _variable: usize, _frame: &Frame) -> Option<Result<(Option<Datum>, Datum)>> {
-        None
-    }
+    fn ready_element(&mut self, sql: SqlId, variable: usize, frame: &Frame) -> Option<Result<(Option<Datum>, Datum)>>;
     /// The domain of an expression that has been evaluated, if it has one. [`Self::value`] returns the base type.
-    fn domain_of(&self, _sql: SqlId) -> Option<DataType> {
-        None
-    }
+    fn domain_of(&self, sql: SqlId) -> Option<DataType>;
     /// The collations of the columns of the rows that it has answered last.
-    fn column_collations(&self) -> FieldCollations {
-        FieldCollations::OfTypes
-    }
+    fn column_collations(&self) -> FieldCollations;
     /// The collations of the fields of the value that it has answered last, if that is an anonymous record.
-    fn value_collations(&self) -> FieldCollations {
-        FieldCollations::OfTypes
-    }
+    fn value_collations(&self) -> FieldCollations;
     /// An error that arises from what stands in this piece of SQL.
     fn within(&self, error: SqlError, sql: SqlId) -> SqlError;
     /// The same if the piece is a constant, which is known before anything runs. `is_literal`: one without a type of its own.
@@ -184,13 +166,9 @@ pub trait Host {
     /// A value as people read it.
     fn text(&self, value: &Typed) -> String;
     /// The level of an optional check at present; `None`: it is off.
-    fn extra_check(&self, _check: ExtraCheck) -> Option<CheckLevel> {
-        None
-    }
+    fn extra_check(&self, check: ExtraCheck) -> Option<CheckLevel>;
     /// The routines that are running, if the host keeps them.
-    fn call_stack(&mut self) -> Option<&mut CallStack> {
-        None
-    }
+    fn call_stack(&mut self) -> Option<&mut CallStack>;
     /// Tells the client something.
     async fn say(&mut self, severity: &'static str, notice: SqlError) -> Result<()>;
     /// From here on changes can be taken back.
@@ -208,13 +186,11 @@ pub trait Host {
     /// Runs the CALL that a piece stands for. Returns each output with the position of its argument, which must be a variable.
     async fn call(
         &mut self,
-        _sql: SqlId,
-        _frame: &Frame,
-        _around: Around,
-        _is_variable: &(dyn Fn(usize) -> bool + Sync),
-    ) -> Result<Vec<(usize, Typed)>> {
-        Err(SqlError::unsupported("CALL here"))
-    }
+        sql: SqlId,
+        frame: &Frame,
+        around: Around,
+        is_variable: &(dyn Fn(usize) -> bool + Sync),
+    ) -> Result<Vec<(usize, Typed)>>;
     /// Said again and again: an error if the block is to stop.
     async fn go_on(&mut self) -> Result<()>;
     /// Bytes that variables may hold.

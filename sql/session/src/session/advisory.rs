@@ -12,7 +12,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use meridian_txn::api::{KvError, KvTxn, LockStrength, LockWait, SessionLocks};
+use meridian_txn::api::{KvError, LockStrength, LockWait};
+use meridian_txn::{SessionLocks, Txn};
 
 use crate::catalog::descriptor::Oid;
 use crate::error::{Result, SqlError, SqlState};
@@ -93,7 +94,7 @@ impl Mark {
 
 /// The advisory locks of a session.
 pub struct Advisory {
-    locks: Box<dyn SessionLocks>,
+    locks: SessionLocks,
     held: BTreeMap<Name, Held>,
     /// The transaction's, in the order they were taken.
     transaction: Vec<(Name, usize)>,
@@ -101,7 +102,7 @@ pub struct Advisory {
 
 impl Advisory {
     /// None yet.
-    pub fn new(locks: Box<dyn SessionLocks>) -> Self {
+    pub fn new(locks: SessionLocks) -> Self {
         Advisory { locks, held: BTreeMap::new(), transaction: vec![] }
     }
 
@@ -121,7 +122,7 @@ impl Advisory {
     }
 
     /// Makes `txn` commit only while the locks are held.
-    pub fn protect(&self, txn: &mut dyn KvTxn) {
+    pub fn protect(&self, txn: &mut Txn) {
         self.locks.protect(txn);
     }
 

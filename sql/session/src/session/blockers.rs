@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_txn::api::{Kv, SessionId};
+use meridian_txn::Kv;
+use meridian_txn::api::SessionId;
 
 #[derive(Debug, Default)]
 pub(super) struct Blockers {
@@ -13,7 +14,7 @@ pub(super) struct Blockers {
 
 impl Blockers {
     /// The process ids that `pid` waits for, ascending. A second question about one session gets a new answer, since its caller is polling.
-    pub async fn of(&mut self, kv: &dyn Kv, pid: i32) -> Vec<i32> {
+    pub async fn of(&mut self, kv: &Kv, pid: i32) -> Vec<i32> {
         let waiter = SessionId(pid);
         if self.asked.is_empty() || self.asked.contains(&waiter) {
             *self = Blockers::read(kv).await;
@@ -23,7 +24,7 @@ impl Blockers {
         blockers.filter(|other| **other != waiter && **other != SessionId::NONE).map(|other| other.0).collect()
     }
 
-    async fn read(kv: &dyn Kv) -> Self {
+    async fn read(kv: &Kv) -> Self {
         let (rows, objects) = futures::future::join(kv.locks(), kv.list_object_locks()).await;
         let of_rows = rows.into_iter().filter(|lock| !lock.granted).map(|lock| (lock.session, lock.blocked_by));
         let mut found = Blockers::default();

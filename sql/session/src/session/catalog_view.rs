@@ -9,7 +9,7 @@
 
 use std::sync::Arc;
 
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_txn::api::{Isolation, Known, RetryCause};
 use smallvec::SmallVec;
 
@@ -132,7 +132,7 @@ impl Session {
     pub(super) fn look_anew(&mut self) {
         self.apply_deadlock_timeout();
         let Some(txn) = &mut self.txn else { return };
-        if txn.changes.is_some() && controls::off(Control::CatalogRebase) {
+        if txn.changes.is_some() && Control::CatalogRebase.is_off() {
             return;
         }
         if txn.isolation == Isolation::ReadCommitted {
@@ -158,7 +158,7 @@ impl Session {
         }
         let txn = self.transaction();
         // It is that of the snapshot, which moves: in READ COMMITTED with every statement, else to a row that others had changed before it was locked.
-        let frozen = txn.changes.is_some() && controls::off(Control::CatalogRebase);
+        let frozen = txn.changes.is_some() && Control::CatalogRebase.is_off();
         let current = txn.catalog.clone().filter(|_| frozen || txn.catalog_at == txn.kv.read_timestamp());
         let mut catalog = match current {
             Some(catalog) => catalog,

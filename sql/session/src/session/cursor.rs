@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_clock::thresholds::CURSOR_SORT_ROWS;
 
 use super::Session;
@@ -189,7 +189,7 @@ impl Session {
         let (width, mut key) = (fields.len(), RowKey::new(fields, &mut self.transaction().key_changes));
         let fields: Arc<[Field]> = fields[..key.visible].iter().map(|f| Field { format, ..f.clone() }).collect();
         if let Some(txn) = &mut self.txn {
-            if !controls::off(Control::RestartReads) {
+            if !Control::RestartReads.is_off() {
                 txn.note_statement();
             }
             if locks.is_none() {

@@ -10,7 +10,8 @@ use meridian_clock::Entropy;
 use meridian_clock::memory::Budget;
 use meridian_sql_jobs::Jobs;
 use meridian_storage::Engine;
-use meridian_txn::api::{Kv, KvError, RetryCause, TxnOptions};
+use meridian_txn::Kv;
+use meridian_txn::api::{KvError, RetryCause, TxnOptions};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -162,7 +163,7 @@ pub(super) struct SessionDetails {
 /// SQL on one gateway.
 #[derive(Debug)]
 pub struct Database {
-    pub(super) kv: Arc<dyn Kv>,
+    pub(super) kv: Arc<Kv>,
     /// The catalog.
     pub catalog: CatalogStore,
     pub(super) system: Arc<SystemCatalog>,
@@ -214,7 +215,7 @@ impl Database {
     }
 
     /// SQL over `kv`. Queries that need more memory than they may take write to `spill_dir`.
-    pub fn new(kv: Arc<dyn Kv>, entropy: Entropy, spill_dir: PathBuf) -> Arc<Self> {
+    pub fn new(kv: Arc<Kv>, entropy: Entropy, spill_dir: PathBuf) -> Arc<Self> {
         kv.register_programs(Arc::new(SqlPrograms));
         let roster = Arc::new(Roster::new(kv.clone()));
         let (door, jobs) = (Arc::default(), Jobs::new(kv.clone()));
@@ -287,12 +288,11 @@ impl Database {
     }
 
     /// The store below.
-    pub fn kv(&self) -> &Arc<dyn Kv> {
+    pub fn kv(&self) -> &Arc<Kv> {
         &self.kv
     }
 
     /// The job runner, for the server. It is not part of the stable API.
-    #[doc(hidden)]
     pub fn jobs(&self) -> &Arc<Jobs> {
         &self.jobs
     }

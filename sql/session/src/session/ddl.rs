@@ -112,12 +112,13 @@ impl Session {
         sink.mark();
         let mut tries = Tries::default();
         let mut notices = Vec::new();
-        let outcome = match ReplicationStatement::of(ddl)? {
+        let replication = if let Ddl::Replication { statement, .. } = ddl { Some(&**statement) } else { None };
+        let outcome = match replication {
             // What it does at the publisher cannot be repeated, so the caller commits it.
             Some(ReplicationStatement::Subscription(name, change)) => {
                 let before = self.replication_definitions().await?;
                 match self.ddl_until_done(ddl, text, false, &mut tries, &mut notices).boxed().await {
-                    Ok(tag) => self.finish_subscription_change((&name, &change), &before, whole).boxed().await.map(|()| tag),
+                    Ok(tag) => self.finish_subscription_change((name, change), &before, whole).boxed().await.map(|()| tag),
                     failed => failed,
                 }
             }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use meridian_clock::Rng;
-use meridian_txn::api::Kv;
+use meridian_txn::Kv;
 use parking_lot::Mutex;
 
 use super::Session;
@@ -194,7 +194,7 @@ impl Environment {
             self.former.unwrap_or(self.connected),
             self.role,
             view.user,
-            view.search_path,
+            (&view.search_path, crate::plan::bind::is_restoring(&view)),
             view.timezone,
             view.datestyle,
             view.intervalstyle,
@@ -261,7 +261,7 @@ pub(super) fn clock_micros(db: &Database) -> i64 {
 }
 
 /// The same of the store below.
-pub(super) fn kv_micros(kv: &dyn Kv) -> i64 {
+pub(super) fn kv_micros(kv: &Kv) -> i64 {
     (kv.wall().unix_nanos() / 1000) as i64 - POSTGRES_EPOCH_MICROS
 }
 

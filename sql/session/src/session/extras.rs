@@ -7,7 +7,8 @@ use async_trait::async_trait;
 use futures::future::try_join_all;
 use meridian_sql_jobs::Jobs;
 use meridian_storage::{Key, Version};
-use meridian_txn::api::{Columns, CountState, Get, Got, Kv, LockInfo, LockStrength, SessionId, Standing, TxnOptions};
+use meridian_txn::Kv;
+use meridian_txn::api::{Columns, CountState, Get, Got, LockInfo, LockStrength, SessionId, Standing, TxnOptions};
 
 use super::environment::kv_micros;
 use super::peers::Roster;
@@ -32,7 +33,7 @@ use crate::types::Datum;
 /// The gateway's side of the system catalog.
 pub struct Extras {
     /// The store, for sequences' states.
-    pub kv: Arc<dyn Kv>,
+    pub kv: Arc<Kv>,
     /// The sessions.
     pub roster: Arc<Roster>,
     /// The node's login rules.
@@ -168,7 +169,7 @@ fn sequence_info(Standing { state, ahead }: Standing) -> Option<SequenceInfo> {
 }
 
 /// Where a sequence stands: how far values have been given out, not how far its row runs ahead of them.
-pub async fn standing(kv: &dyn Kv, key: Key) -> Result<Standing> {
+pub async fn standing(kv: &Kv, key: Key) -> Result<Standing> {
     if kv.version().allows(Version::NEGOTIATED) {
         return kv.standing(SessionId::NONE, &key).await.map_err(SqlError::from);
     }

@@ -284,7 +284,7 @@ impl ExecutorFunctions for SessionFunctions {
         Ok(name)
     }
 
-    async fn emit_message(&mut self, args: &[Datum], txn: &mut dyn meridian_txn::api::KvTxn) -> Result<Datum> {
+    async fn emit_message(&mut self, args: &[Datum], txn: &mut meridian_txn::Txn) -> Result<Datum> {
         if let Some(call) = &self.proxy {
             call.check_function("pg_logical_emit_message")?;
         }
@@ -299,7 +299,7 @@ impl ExecutorFunctions for SessionFunctions {
         self.lent.as_mut().map_or(current, |lent| lent.scanned.get_or_insert_with(|| current.clone())).clone()
     }
 
-    fn object_locks(&mut self) -> Option<&mut meridian_txn::api::ObjectLocks> {
+    fn object_locks(&mut self) -> Option<&mut meridian_txn::ObjectLocks> {
         self.lent.as_mut().map(|lent| &mut lent.locks)
     }
 

@@ -1,7 +1,7 @@
 //! The catalog of a gateway, presumed to be current while its version is being read. Only in a cluster below version 8, where gateways have no leases.
 //!
 //! A gateway far from the catalog's range would wait for a trip before each transaction, only to learn that nothing has changed. So a statement begins
-//! with the newest catalog that the gateway has. The version at the statement's snapshot is requested at the same time (`KvTxn::presume`):
+//! with the newest catalog that the gateway has. The version at the statement's snapshot is requested at the same time (`Txn::presume`):
 //!
 //! ```text
 //!   take_for_granted ─▶ plan ─▶ run ─▶ rows ─▶ confirm_catalog ─▶ client
@@ -9,7 +9,7 @@
 //! ```
 //! * The client gets nothing that rests on the presumed catalog before it is confirmed: neither rows nor errors. A statement may be wrong only because
 //!   the catalog was an old one.
-//! * A statement that writes and is its whole transaction need not wait. Its commit validates the entries that it relies on (`KvTxn::rely_on`), whatever
+//! * A statement that writes and is its whole transaction need not wait. Its commit validates the entries that it relies on (`Txn::rely_on`), whatever
 //!   their age.
 //! * Between two statements no catalog is merely presumed.
 //!

@@ -6,8 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_clock::Timestamp;
-use meridian_clock::controls::{self, Control};
-use meridian_txn::api::{LockMode, LockWait, ObjectLocks, Queueing, RetryCause};
+use meridian_clock::controls::Control;
+use meridian_txn::ObjectLocks;
+use meridian_txn::api::{LockMode, LockWait, Queueing, RetryCause};
 
 use super::Session;
 use super::database::Database;
@@ -47,7 +48,7 @@ impl Lent {
     /// `true` if the lock was free, and no conflicting one was released after the snapshot.
     pub fn try_lock(&mut self, sequence: Oid) -> bool {
         let is_locked = self.last == Some(sequence)
-            || controls::off(Control::TableLocks)
+            || Control::TableLocks.is_off()
             || self.locks.try_acquire(&[on_relation(sequence, LockMode::RowExclusive)]).is_some_and(|released| released <= self.catalog_at);
         if is_locked {
             self.last = Some(sequence);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use meridian_clock::Timestamp;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_txn::api::{Isolation, KvError, LockMode, LockWait, ObjectLock, Queueing, RetryCause, SessionId};
 
 use super::Session;
@@ -36,7 +36,7 @@ impl Session {
 
     /// Takes the locks of a statement that writes or locks rows. Answers whether the transaction's catalog has changed with that.
     pub(super) async fn lock_for_statement(&mut self, locks: &[ObjectLock]) -> Result<bool> {
-        if locks.is_empty() || controls::off(Control::TableLocks) {
+        if locks.is_empty() || Control::TableLocks.is_off() {
             return Ok(false);
         }
         let txn = self.transaction();

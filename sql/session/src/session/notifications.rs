@@ -17,9 +17,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use meridian_clock::Timestamp;
 use meridian_storage::Key;
-use meridian_txn::api::{
-    Inbox, Kv, KvError, KvTxn, Listener, LockWait, NOTIFICATIONS, Notification, NotificationLoss, Publication, SessionId,
-};
+use meridian_txn::api::{Inbox, KvError, LockWait, NOTIFICATIONS, Notification, NotificationLoss, SessionId};
+use meridian_txn::{Kv, Listener, Publication, Txn};
 use parking_lot::Mutex;
 
 use super::Session;
@@ -50,11 +49,11 @@ impl Action {
 
 /// The channels of a session, and the actions of its open transaction.
 pub(super) struct Notifications {
-    kv: Arc<dyn Kv>,
+    kv: Arc<Kv>,
     session: SessionId,
     database: Oid,
     /// Made by the first LISTEN that reaches its commit.
-    listener: Option<Box<dyn Listener>>,
+    listener: Option<Listener>,
     /// As of the last commit, in the order of `pg_listening_channels()`, which shares the list.
     pub channels: Arc<Mutex<Vec<String>>>,
     /// Channels of the listener that may not be in that list when the transaction ends.
@@ -67,7 +66,7 @@ pub(super) struct Notifications {
 }
 
 impl Notifications {
-    pub fn new(kv: Arc<dyn Kv>, session: SessionId, database: Oid) -> Self {
+    pub fn new(kv: Arc<Kv>, session: SessionId, database: Oid) -> Self {
         Notifications {
             kv,
             session,
@@ -171,7 +170,7 @@ impl Notifications {
     }
 
     /// The last step before the commit of `txn`.
-    pub async fn prepare_commit(&mut self, txn: &mut dyn KvTxn, wait: LockWait) -> Result<Option<Box<dyn Publication>>, KvError> {
+    pub async fn prepare_commit(&mut self, txn: &mut Txn, wait: LockWait) -> Result<Option<Publication>, KvError> {
         if let Some(after) = self.channels_after_commit() {
             for name in without(&after, &self.channels) {
                 let key = self.key(&name);
@@ -196,7 +195,7 @@ impl Notifications {
     }
 
     /// The first step after the commit. After a failure the actions stay, since the transaction may run again.
-    pub async fn finish_commit(&mut self, publication: Option<Box<dyn Publication>>, outcome: &Result<Timestamp, KvError>) {
+    pub async fn finish_commit(&mut self, publication: Option<Publication>, outcome: &Result<Timestamp, KvError>) {
         if let Some(publication) = publication {
             publication.finish(outcome).await;
         }

@@ -19,7 +19,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use meridian_storage::Version;
-use meridian_txn::api::Kv;
+use meridian_txn::Kv;
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -145,7 +145,7 @@ pub trait OtherNodes: Send + Sync + fmt::Debug {
 /// The sessions of this node, and the way to those of others.
 #[derive(Debug)]
 pub struct Roster {
-    pub(super) kv: Arc<dyn Kv>,
+    pub(super) kv: Arc<Kv>,
     /// Those of this node.
     pub(super) sessions: Arc<Mutex<SessionTable>>,
     pub(super) details: Mutex<BTreeMap<i32, SessionDetails>>,
@@ -160,7 +160,7 @@ pub struct Roster {
 
 impl Roster {
     /// No sessions yet, and no other nodes.
-    pub fn new(kv: Arc<dyn Kv>) -> Self {
+    pub fn new(kv: Arc<Kv>) -> Self {
         let counting_since = super::environment::kv_micros(&*kv);
         Roster {
             kv,

@@ -8,7 +8,7 @@
 use std::sync::Arc;
 
 use meridian_clock::Timestamp;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_txn::api::{RetryCause, View};
 
 use super::Session;
@@ -43,7 +43,7 @@ fn has_storage_of(snapshot: &CatalogSnapshot, planned: &RelationDescriptor) -> b
 impl Session {
     /// Starts a statement in the transaction. Inside a function that is not volatile it keeps the caller's snapshot.
     pub(super) fn begin_statement(&mut self) {
-        let frozen = self.env.routines.frozen.filter(|_| !controls::off(Control::PlanSnapshot));
+        let frozen = self.env.routines.frozen.filter(|_| !Control::PlanSnapshot.is_off());
         let kv = &mut self.transaction().kv;
         kv.begin_statement();
         frozen.into_iter().for_each(|view| kv.look_from(view));
@@ -62,7 +62,7 @@ impl Session {
     /// Whether an execution that was planned for `snapshot` needs [`Session::check_snapshot`] before it reads.
     pub(super) fn may_differ_from(&self, snapshot: Option<&StatementSnapshot>) -> bool {
         let Some(txn) = self.txn.as_ref().filter(|txn| txn.leased) else { return false };
-        snapshot.is_none_or(|snapshot| snapshot.at != txn.kv.read_timestamp()) && !controls::off(Control::PlanSnapshot)
+        snapshot.is_none_or(|snapshot| snapshot.at != txn.kv.read_timestamp()) && !Control::PlanSnapshot.is_off()
     }
 
     /// PS1. Fails with a conflict, so that the statement runs again with a new snapshot where that is possible.
@@ -94,7 +94,7 @@ impl Session {
     pub(super) fn callers_snapshot(&self, view: View) -> Option<StatementSnapshot> {
         let routines = &self.env.routines;
         let mut candidates = routines.frozen_snapshot.iter().chain(&routines.caller);
-        candidates.find(|caller| caller.view == view && !controls::off(Control::PlanSnapshot)).cloned()
+        candidates.find(|caller| caller.view == view && !Control::PlanSnapshot.is_off()).cloned()
     }
 
     /// Inside a function that is not volatile, its caller's catalog if the transaction's has moved past it. That saves loading it again.

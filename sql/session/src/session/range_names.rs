@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use meridian_storage::Span;
 use meridian_storage::key::{BUCKET_PREFIX, KEY_MAX, TABLE_PREFIX};
 
-use super::show::{hex, text};
+use super::show::text;
 use crate::catalog::colocation::index_spans;
 use crate::catalog::descriptor::{IndexDescriptor, Oid, PARTITION_NUMBER, RelationDescriptor, TableDescriptor};
 use crate::catalog::keys::{CATALOG_STORAGE, SEQUENCE_STORAGE, table_prefix};
@@ -86,7 +86,7 @@ impl<'c> RangeNames<'c> {
             Some(_) => parts.push("System".to_owned()),
         }
         if !rest.is_empty() {
-            parts.push(format!("0x{}", hex(rest)));
+            parts.push(format!("0x{}", hex::encode(rest)));
         }
         format!("/{}", parts.join("/"))
     }

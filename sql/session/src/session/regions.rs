@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use meridian_txn::api::Kv;
+use meridian_txn::Kv;
 use meridian_txn::api::span_config::SpanConfig;
 use sqlparser::ast;
 
@@ -22,7 +22,7 @@ use crate::types::{Array, DataType, Datum};
 const DEFAULT_RANGE: &str = "RANGE default";
 
 /// Where this node stands, as `--locality` has it.
-pub(super) fn own_locality(kv: &dyn Kv) -> String {
+pub(super) fn own_locality(kv: &Kv) -> String {
     let here = kv.nodes().into_iter().find(|node| node.id == kv.node());
     let tiers = here.map(|node| node.locality.0).unwrap_or_default();
     tiers.iter().map(|(tier, value)| format!("{tier}={value}")).collect::<Vec<_>>().join(",")
@@ -57,7 +57,7 @@ fn list<S: AsRef<str>>(items: impl IntoIterator<Item = S>) -> Datum {
 }
 
 /// The regions of the cluster's nodes, and the zones of each.
-fn of_cluster(kv: &dyn Kv) -> BTreeMap<String, BTreeSet<String>> {
+fn of_cluster(kv: &Kv) -> BTreeMap<String, BTreeSet<String>> {
     let mut regions: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for node in kv.nodes() {
         if let Some(region) = node.locality.tier("region") {

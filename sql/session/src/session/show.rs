@@ -493,8 +493,8 @@ impl Session {
             let silent: Vec<String> = silent.map(|r| r.node.0.to_string()).collect();
             let mut row = vec![
                 Datum::Int8(range.descriptor.id.0 as i64),
-                text(hex(&range.descriptor.span.start)),
-                text(hex(&range.descriptor.span.end)),
+                text(hex::encode(&range.descriptor.span.start)),
+                text(hex::encode(&range.descriptor.span.end)),
                 range.leaseholder.map_or(Datum::Null, |n| Datum::Int4(n.0 as i32)),
                 text(format!("{{{}}}", replicas.join(","))),
                 text(format!("{{{}}}", silent.join(","))),
@@ -563,10 +563,6 @@ impl Session {
         let schema = catalog.schemas.get(&relation.schema).map(|s| s.name.clone()).unwrap_or_default();
         format!("{}.{}", quote(&schema), quote(&relation.name))
     }
-}
-
-pub(super) fn hex(key: &[u8]) -> String {
-    key.iter().map(|b| format!("{b:02x}")).collect()
 }
 
 /// Whether a role may lock a relation; of a view also what it reads, with the rights that it is read with.

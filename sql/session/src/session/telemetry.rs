@@ -11,7 +11,6 @@ use crate::error::{SqlError, SqlState};
 
 /// What service level objectives are measured by, for one gateway.
 #[derive(Debug, Default)]
-#[non_exhaustive]
 pub struct ServiceLevels {
     /// The duration of each Query or Execute message.
     pub statements: Histogram,

@@ -7,9 +7,10 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use meridian_clock::Timestamp;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_sql_catalog::fence;
-use meridian_txn::api::{Isolation, Known, KvError, KvTxn, LockWait, ObjectLocks, RetryCause, Savepoint, SessionId, TxnOptions};
+use meridian_txn::api::{Isolation, Known, KvError, LockWait, RetryCause, Savepoint, SessionId, TxnOptions};
+use meridian_txn::{ObjectLocks, Txn};
 
 use super::Session;
 use super::api::ResultSink;
@@ -37,7 +38,7 @@ pub const GUARD: &str = "\0";
 /// An open transaction.
 pub struct OpenTransaction {
     /// The KV transaction.
-    pub kv: Box<dyn KvTxn>,
+    pub kv: Box<Txn>,
     /// Began with BEGIN.
     pub explicit: bool,
     /// An error happened: only ROLLBACK (TO) goes on.
@@ -88,7 +89,7 @@ pub struct OpenTransaction {
     pub portal_follows_settings: bool,
     /// Queries, and other statements that look at data, which the present attempt has run or is running nested statements for.
     pub(super) statements: u64,
-    /// Those of [`KvTxn::accesses`] that a restart does not lose: reads of the catalog, and all of earlier attempts.
+    /// Those of [`Txn::accesses`] that a restart does not lose: reads of the catalog, and all of earlier attempts.
     pub(super) repeatable_accesses: u64,
     /// Reads in the past.
     pub in_the_past: bool,
@@ -155,7 +156,7 @@ impl OpenTransaction {
 
     /// Whether a restart would lose nothing. The key-value transaction counts what is read, locked and written, whichever part of the session does it.
     pub(super) fn is_unused(&self) -> bool {
-        !self.has_statements() && (self.kv.accesses() == self.repeatable_accesses || controls::off(Control::RestartReads))
+        !self.has_statements() && (self.kv.accesses() == self.repeatable_accesses || Control::RestartReads.is_off())
     }
 
     pub(super) fn is_outside_savepoints(&self) -> bool {

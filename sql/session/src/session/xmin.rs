@@ -8,7 +8,7 @@
 use std::pin::pin;
 
 use futures::future::BoxFuture;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_storage::Key;
 use meridian_txn::api::{Isolation, KvError, LockMode, Queueing, RetryCause, SessionId};
 
@@ -83,7 +83,7 @@ impl Session {
             true => Some(self.cancel.run(transaction_id::assign(kv, session, txn.kv.as_mut(), &mut self.env.sequences)).await?? as u32),
             false => None,
         };
-        let mode = if controls::off(Control::XminWaitsForWriters) { LockMode::AccessShare } else { LockMode::Share };
+        let mode = if Control::XminWaitsForWriters.is_off() { LockMode::AccessShare } else { LockMode::Share };
         let around = std::mem::replace(&mut txn.ddl, DdlLocking { tables: Some(mode), queueing, ..DdlLocking::default() });
         let outcome = self.change_catalog(Change::TrackXmin { table, initial, writer }).await;
         self.transaction().ddl = around;

@@ -19,7 +19,6 @@ pub fn whole_statements(text: &str) -> Option<Vec<&str>> {
 
 /// The direction of a `COPY` whose data passes through the client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum ClientCopy {
     /// `FROM STDIN`
     FromClient,

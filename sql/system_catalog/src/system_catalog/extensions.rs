@@ -8,7 +8,7 @@ use super::cells::{Row, array, row};
 use super::view::View;
 use super::{Cx, extension_classes, fixed};
 use crate::catalog::descriptor::{ExtensionDescriptor, INFORMATION_SCHEMA_OID, Oid, PG_CATALOG_OID, ROOT_ROLE_OID};
-use crate::catalog::extension::{BuiltInExtension, all_extensions, required_by};
+use crate::catalog::extension::{BuiltInExtension, EXTENSIONS, required_by};
 use crate::functions::registry::needs_extension;
 use crate::functions::{OperatorDef, all_functions, all_operators, extension_of, function_by_oid, operators_named};
 use crate::types::other::language::{UNACCENT_DICTIONARY, UNACCENT_TEMPLATE};
@@ -107,7 +107,7 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
             [row![PLPGSQL, "plpgsql", ROOT_ROLE_OID, PG_CATALOG_OID, false, "1.0", (), ()]].into_iter().chain(created).collect()
         }
         "pg_available_extensions" => {
-            all_extensions().map(|e| row![e.name, e.version, installed(e).then_some(e.version), e.comment]).collect()
+            EXTENSIONS.iter().map(|e| row![e.name, e.version, installed(e).then_some(e.version), e.comment]).collect()
         }
         "pg_available_extension_versions" => {
             let version = |e: &BuiltInExtension| {
@@ -125,7 +125,7 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
                     e.comment
                 ]
             };
-            all_extensions().map(version).collect()
+            EXTENSIONS.iter().map(version).collect()
         }
         _ => return None,
     })

@@ -320,9 +320,3 @@ impl SystemTables for SystemCatalog {
         release_18::add_columns(&Cx::new(catalog, session, &*self.extras), table, rows)
     }
 }
-
-/// The former name of [`login_rules`].
-#[deprecated(note = "renamed to `login_rules`")]
-pub mod door {
-    pub use super::login_rules::{LoginRuleSource as DoorRules, *};
-}

@@ -11,7 +11,6 @@ pub const RELEASE_SETTING: &str = "postgresql_version";
 
 /// A major release of PostgreSQL.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Release {
     /// The default.
     #[default]

@@ -17,8 +17,8 @@ use meridian_replication::api::{NodeId, RangeAdmin as _, SystemKv as _};
 use meridian_replication::registry::cluster_key;
 use meridian_replication::span_config::{Constraint, Share, SpanConfig, span_config_key};
 use meridian_storage::{Key, Span};
-use meridian_txn::System;
-use meridian_txn::api::{Columns, Expect, Get, Kv, KvError, KvTxn, LockStrength, LockWait, Locking, TxnOptions};
+use meridian_txn::api::{Columns, Expect, Get, KvError, LockStrength, LockWait, Locking, TxnOptions};
+use meridian_txn::{Kv, System, Txn};
 use rand::Rng as _;
 use rand::seq::SliceRandom as _;
 use tokio::time::{Instant, sleep, timeout};
@@ -51,7 +51,7 @@ fn range_start(range: usize) -> Key {
 
 /// Creates the probed table, and waits until everything is placed.
 pub(super) async fn prepare(cluster: &Arc<Cluster>, scenario: &Scenario) -> Result<(), String> {
-    let kv: Arc<dyn Kv> = cluster.process(0).ok_or("the first node is gone")?.kv.clone();
+    let kv: Arc<Kv> = cluster.process(0).ok_or("the first node is gone")?.kv.clone();
     let (span, voters) = (table_span(), scenario.voters() as u32);
     let mut config = SpanConfig { end: span.end.to_vec(), voters, replicas: voters, ..SpanConfig::default() };
     if let Placement::Home(region) = scenario.placement {
@@ -184,7 +184,7 @@ async fn probe(cluster: &Cluster, scenario: &Scenario, gateway: usize, until: In
     }
 }
 
-async fn write(txn: &mut dyn KvTxn, key: &Key) -> Result<(), KvError> {
+async fn write(txn: &mut Txn, key: &Key) -> Result<(), KvError> {
     let get = |key: Key, lock: Option<Locking>| Get { key, columns: Columns::All, lock };
     txn.get([address_key(b""), cluster_key(), Key::from_static(CATALOG_KEY)].map(|key| get(key, None)).into()).await?;
     txn.get(vec![get(key.clone(), Some(Locking { strength: LockStrength::Update, wait: LockWait::Block(None) }))]).await?;

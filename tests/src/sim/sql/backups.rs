@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use meridian_clock::{Entropy, Rng};
 use meridian_replication::api::{RangeDescriptor, ReplicaRole};
-use meridian_txn::api::{Kv as _, NodeId};
+use meridian_txn::api::NodeId;
 use parking_lot::Mutex;
 use rand::Rng as _;
 use serde_json::{Value, json};

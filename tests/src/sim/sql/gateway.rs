@@ -15,7 +15,7 @@ use meridian_sql::error::{Result as SqlResult, SqlError};
 use meridian_sql::session::api::{Field, ResultSink, SessionStart, TransactionStatus};
 use meridian_sql::session::{Database, Session, logical_replication, upkeep};
 use meridian_sql::types::{Datum, Io, to_text};
-use meridian_txn::api::Kv;
+use meridian_txn::Kv;
 
 use super::backups;
 use super::bucket::Access;
@@ -46,7 +46,7 @@ pub(super) struct Connection {
 
 impl Gateway {
     /// Starts SQL and its background tasks over `kv`.
-    pub fn start(kv: Arc<dyn Kv>, entropy: &Entropy, tasks: &TaskGroup) -> Gateway {
+    pub fn start(kv: Arc<Kv>, entropy: &Entropy, tasks: &TaskGroup) -> Gateway {
         // Row ids must not depend on other clusters in this process.
         meridian_sql::functions::count_row_ids_on_this_thread();
         let node = kv.node();

@@ -10,7 +10,8 @@ use meridian_sql::catalog::descriptor::{IndexState, Oid, RelationDescriptor};
 use meridian_sql::catalog::{colocation, keys, partition};
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
-use meridian_txn::api::{Columns, Kv as _, KvError, KvTxn, Scan, TxnOptions};
+use meridian_txn::Txn;
+use meridian_txn::api::{Columns, KvError, Scan, TxnOptions};
 use rand::Rng as _;
 use rand::seq::IndexedRandom as _;
 
@@ -101,7 +102,7 @@ pub async fn spread(cluster: &Arc<Cluster>, rng: &mut Rng) {
     }
 }
 
-async fn entries(txn: &mut dyn KvTxn, index: &Index) -> Result<Vec<Key>, KvError> {
+async fn entries(txn: &mut Txn, index: &Index) -> Result<Vec<Key>, KvError> {
     let (mut keys, mut left) = (Vec::new(), index.spans.clone());
     while let Some(span) = left.pop() {
         let (direction, columns) = (Direction::Forward, Columns::All);

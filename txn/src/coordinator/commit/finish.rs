@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures::future::try_join_all;
 use meridian_clock::Timestamp;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_storage::key::INDEX_PREFIX_BYTES;
 use meridian_storage::mvcc::AttemptId;
 use meridian_storage::{Key, Span};
@@ -84,7 +84,7 @@ async fn finish(gateway: &Arc<Gateway>, attempt: AttemptId, anchor: &Key, writte
     let (router, has_early_intents): (&Arc<Router>, _) = (&gateway.router, !spans.is_empty());
     let header = Header::new(attempt, Timestamp::ZERO);
     let mut backoff = Backoff::new();
-    if controls::off(Control::RecordFirst) {
+    if Control::RecordFirst.is_off() {
         router.ask_all(&keys, &header, &|keys| Request::Resolve { target: attempt, at, keys }).await?;
     }
     // C5: the record first; the intents of the anchor's range in the same step.

@@ -198,7 +198,7 @@ impl Txn {
         }
         if self.guessed > 0 || self.reads.any_locked() {
             let at = self.read_ts.max(self.reads.newest_locked());
-            if !self.strict() {
+            if !self.is_strict() {
                 self.reads.forget_relied();
                 self.reads.insisted = Default::default();
             }
@@ -314,7 +314,7 @@ impl Txn {
     /// Every node keeps reading the catalog and the placement rows, so a commit that reaches them late would always be pushed.
     fn aim_of_schema_change(&self, is_delegated: bool, at: Timestamp) -> Timestamp {
         let delay = self.far_delay.unwrap_or_default().min(FAR_AIM_MAX);
-        let validates_first = !is_delegated && self.reads_at(at).points.iter().any(|read| self.is_far(&read.key));
+        let validates_first = !is_delegated && self.reads_at(at).points.iter().any(|read| self.is_in_other_region(&read.key));
         self.after_arrival(delay).plus(if validates_first { delay } else { Duration::ZERO })
     }
 
@@ -335,7 +335,12 @@ impl Txn {
         let Some(floor) = floor.filter(|floor| *floor > at && !self.is_ahead(self.hint)) else { return at };
         let validates_far = || {
             let reads = self.reads_at(floor);
-            reads.points.iter().map(|read| &read.key).chain(reads.spans.iter().map(|read| &read.span.start)).any(|key| self.is_far(key))
+            reads
+                .points
+                .iter()
+                .map(|read| &read.key)
+                .chain(reads.spans.iter().map(|read| &read.span.start))
+                .any(|key| self.is_in_other_region(key))
         };
         match self.far_delay.filter(|_| validates_far()) {
             Some(delay) => floor.max(self.gateway.clock.now().latest.plus((delay + AIM_AHEAD).min(FAR_AIM_MAX))),

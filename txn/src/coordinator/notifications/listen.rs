@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use futures::future::join_all;
 use meridian_storage::Key;
 use meridian_storage::mvcc::AttemptId;
@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use super::messages::{Reply, Request, ask};
 use super::queues::Outcome;
 use super::{barrier, subscription, with_queues};
-use crate::api::{Inbox, KvError, Listener, LockMode, LockWait, NotificationLoss, ObjectLockHolder, Queueing, SessionId};
+use crate::api::{Inbox, KvError, LockMode, LockWait, NotificationLoss, Queueing, SessionId};
 use crate::coordinator::Gateway;
 use crate::coordinator::object_locks::{LockStack, Member, wait_for_lease};
 
@@ -21,7 +21,7 @@ use crate::coordinator::object_locks::{LockStack, Member, wait_for_lease};
 const CHECK_EVERY: Duration = Duration::from_millis(250);
 
 /// The channels of one session. The sessions of a gateway share one subscription for each channel.
-pub(crate) struct SessionListener {
+pub struct Listener {
     gateway: Arc<Gateway>,
     session: SessionId,
     /// Its name in the queues.
@@ -29,7 +29,7 @@ pub(crate) struct SessionListener {
     inbox: Arc<Inbox>,
 }
 
-impl SessionListener {
+impl Listener {
     pub(crate) fn new(gateway: Arc<Gateway>, session: SessionId) -> Self {
         if !gateway.notifications.started.swap(true, Ordering::AcqRel) {
             gateway.router.tasks.spawn(watch_lease(gateway.clone()));
@@ -37,39 +37,44 @@ impl SessionListener {
         }
         let inbox = Arc::new(Inbox::default());
         let id = gateway.notifications.queues.lock().add_listener(inbox.clone());
-        SessionListener { gateway, session, id, inbox }
+        Listener { gateway, session, id, inbox }
     }
 }
 
-#[async_trait]
-impl Listener for SessionListener {
-    async fn listen(&mut self, channel: &Key, wait: LockWait) -> Result<(), KvError> {
-        let gateway = &self.gateway;
-        wait_for_lease(gateway).await?;
-        // The channel's queue must exist before another gateway can see the subscription.
-        if !with_queues(gateway, |queues| queues.listen(self.id, channel)) {
-            let mut locks = LockStack::new(gateway.clone(), self.session);
-            locks.acquire(&[subscription(channel), barrier(channel, LockMode::Share)], wait, Queueing::Online).await?;
-            locks.release_to(1);
-            with_queues(gateway, |queues| queues.subscribe(self.id, channel, locks));
-        }
-        // Below `since`, some commits were announced here and others not, so the listener gets none. Every later commit and read lies above it.
-        let since = gateway.clock.now().latest;
-        self.inbox.add_channel(channel, since);
-        gateway.wait_past(since).await;
-        Ok(())
+impl Listener {
+    /// Begins to listen. A notifying transaction is either visible to reads that begin after the call, or its notifications arrive in the inbox. After an
+    /// error or a cancellation the caller must call [`Listener::unlisten`].
+    pub fn listen<'a>(&'a mut self, channel: &'a Key, wait: LockWait) -> BoxFuture<'a, Result<(), KvError>> {
+        Box::pin(async move {
+            let gateway = &self.gateway;
+            wait_for_lease(gateway).await?;
+            // The channel's queue must exist before another gateway can see the subscription.
+            if !with_queues(gateway, |queues| queues.listen(self.id, channel)) {
+                let mut locks = LockStack::new(gateway.clone(), self.session);
+                locks.acquire(&[subscription(channel), barrier(channel, LockMode::Share)], wait, Queueing::Online).await?;
+                locks.release_to(1);
+                with_queues(gateway, |queues| queues.subscribe(self.id, channel, locks));
+            }
+            // Below `since`, some commits were announced here and others not, so the listener gets none. Every later commit and read lies above it.
+            let since = gateway.clock.now().latest;
+            self.inbox.add_channel(channel, since);
+            gateway.wait_past(since).await;
+            Ok(())
+        })
     }
 
-    fn unlisten(&mut self, channel: &Key) {
+    /// Stops listening. The channel's notifications that are still in the inbox are skipped.
+    pub fn unlisten(&mut self, channel: &Key) {
         with_queues(&self.gateway, |queues| queues.unlisten(self.id, channel));
     }
 
-    fn inbox(&self) -> &Arc<Inbox> {
+    /// Where the notifications arrive.
+    pub fn inbox(&self) -> &Arc<Inbox> {
         &self.inbox
     }
 }
 
-impl Drop for SessionListener {
+impl Drop for Listener {
     fn drop(&mut self) {
         with_queues(&self.gateway, |queues| queues.remove_listener(self.id));
     }

@@ -43,8 +43,9 @@ use meridian_storage::Key;
 use meridian_storage::mvcc::AttemptId;
 use parking_lot::Mutex;
 
-pub(crate) use self::listen::SessionListener;
+pub use self::listen::Listener;
 pub(super) use self::messages::{Reply, Request, serve};
+pub use self::publish::Publication;
 pub(crate) use self::publish::publish;
 use self::queues::Queues;
 use super::Gateway;

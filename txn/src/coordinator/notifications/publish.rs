@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use futures::future::{join_all, try_join_all};
 use meridian_clock::Timestamp;
 use meridian_storage::Key;
@@ -13,9 +12,8 @@ use meridian_storage::mvcc::AttemptId;
 use super::messages::{Reply, Request, ask, serve};
 use super::queues::{Announcement, Outcome};
 use super::{barrier, subscription};
-use crate::api::{
-    KvError, KvTxn, LockCover, LockMode, LockWait, Notification, ObjectLock, ObjectLockHolder, Publication, Queueing, SessionId,
-};
+use crate::Txn;
+use crate::api::{KvError, LockCover, LockMode, LockWait, Notification, ObjectLock, Queueing, SessionId};
 use crate::coordinator::object_locks::{LockStack, Member};
 use crate::coordinator::{Gateway, next_attempt};
 
@@ -25,7 +23,7 @@ const PART_BYTES: usize = 512 << 10;
 const SEND_AGAIN: Duration = Duration::from_millis(200);
 
 /// One transaction's notifications, from their announcement to the outcome. Dropping the value sends the outcome.
-struct Announced {
+pub struct Publication {
     gateway: Arc<Gateway>,
     id: AttemptId,
     /// The barriers of the channels (N1).
@@ -41,9 +39,9 @@ pub(crate) async fn publish(
     gateway: &Arc<Gateway>,
     session: SessionId,
     notifications: &[Notification],
-    txn: &mut dyn KvTxn,
+    txn: &mut Txn,
     wait: LockWait,
-) -> Result<Box<dyn Publication>, KvError> {
+) -> Result<Publication, KvError> {
     let channels: BTreeSet<&Key> = notifications.iter().map(|notification| &notification.channel).collect();
     let locks: Vec<ObjectLock> = channels.iter().map(|channel| barrier(channel, LockMode::RowExclusive)).collect();
     let mut barriers = LockStack::new(gateway.clone(), session);
@@ -59,7 +57,8 @@ pub(crate) async fn publish(
     if recipients.iter().any(|member| member.node != gateway.router.node) {
         gateway.notifications.unfinished.lock().insert(id);
     }
-    let mut announced = Announced { gateway: gateway.clone(), id, barriers, recipients, floor: Timestamp::ZERO, outcome: Outcome::Aborted };
+    let mut announced =
+        Publication { gateway: gateway.clone(), id, barriers, recipients, floor: Timestamp::ZERO, outcome: Outcome::Aborted };
     let floors = try_join_all(subscribed.into_iter().map(|(to, channels)| announce(gateway, id, to, channels, notifications))).await?;
     if let Some(floor) = floors.into_iter().max() {
         // N3: above every commit that was acknowledged before, and every commit that the transaction has seen.
@@ -67,7 +66,7 @@ pub(crate) async fn publish(
     }
     announced.bind(txn).await?;
     (announced.outcome, announced.barriers.in_doubt) = (Outcome::Unknown, true);
-    Ok(Box::new(announced))
+    Ok(announced)
 }
 
 /// N4: hands a gateway the notifications of its channels, or waits until it is fenced. Answers its floor.
@@ -99,9 +98,9 @@ async fn announce(
     Ok(floor)
 }
 
-impl Announced {
+impl Publication {
     /// Gives the notifications their place above the floor, and makes the transaction commit within the lease under which the subscriptions were looked up (G3).
-    async fn bind(&mut self, txn: &mut dyn KvTxn) -> Result<(), KvError> {
+    async fn bind(&mut self, txn: &mut Txn) -> Result<(), KvError> {
         if txn.has_writes() && !txn.is_strict() {
             let cover = self.barriers.cover()?;
             return txn.cover(LockCover { floor: cover.floor.max(self.floor), ..cover });
@@ -117,9 +116,9 @@ impl Announced {
     }
 }
 
-#[async_trait]
-impl Publication for Announced {
-    async fn finish(mut self: Box<Self>, outcome: &Result<Timestamp, KvError>) {
+impl Publication {
+    /// Delivers or withdraws the notifications, according to the result of the commit.
+    pub async fn finish(mut self, outcome: &Result<Timestamp, KvError>) {
         self.outcome = match outcome {
             Ok(at) => {
                 let at = self.floor.next().max(*at);
@@ -134,7 +133,7 @@ impl Publication for Announced {
     }
 }
 
-impl Drop for Announced {
+impl Drop for Publication {
     fn drop(&mut self) {
         let (gateway, id, outcome) = (self.gateway.clone(), self.id, self.outcome);
         let (here, others): (Vec<Member>, Vec<Member>) = self.recipients.iter().partition(|member| member.node == gateway.router.node);

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use meridian_clock::Timestamp;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_clock::memory::{Budget, Charge};
 use meridian_storage::Key;
 use meridian_storage::mvcc::AttemptId;
@@ -203,14 +203,14 @@ impl<S> Queues<S> {
     pub fn finish(&mut self, id: AttemptId, outcome: Outcome) {
         let Some(entry) = self.entries.get(&id).filter(|entry| !entry.is_committed) else { return };
         let channels: Vec<Key> = entry.channels.iter().cloned().collect();
-        if outcome == Outcome::Unknown && !controls::off(Control::NotificationLoss) {
+        if outcome == Outcome::Unknown && !Control::NotificationLoss.is_off() {
             return self.lose_channels(&channels, NotificationLoss::UnknownCommit);
         }
         if let (Some(entry), Outcome::Committed(at)) = (self.dequeue(id), outcome) {
             // A first announcement commits above all that its channels deliver while it is pending.
             let is_repeated = channels.iter().filter_map(|name| self.channels.get(name)).any(|channel| channel.delivered >= Some((at, id)));
             let entry = Entry { at, is_committed: true, ..entry };
-            if controls::off(Control::NotificationOrder) {
+            if Control::NotificationOrder.is_off() {
                 self.hand_to_listeners(id, entry);
             } else if !is_repeated {
                 self.enqueue(id, entry);
@@ -233,7 +233,7 @@ impl<S> Queues<S> {
     /// N5: subscriptions end with their epoch, and deliveries pause while the lease has lapsed.
     pub fn follow_lease(&mut self, lease: Lease) {
         let before = self.lease;
-        if lease.epoch != before.epoch && !controls::off(Control::NotificationLease) {
+        if lease.epoch != before.epoch && !Control::NotificationLease.is_off() {
             self.lose_all(NotificationLoss::LeaseLost);
         }
         self.lease = lease;

@@ -23,7 +23,7 @@ use super::lease::ask_or_fence;
 use super::members::Member;
 use super::messages::{Answer, POLL_MAX, Question, poll, shared_state};
 use super::table::{Blocker, Progress, Request};
-use crate::api::{KvError, LockWait, ObjectLock, ObjectLockHolder, Queueing};
+use crate::api::{KvError, LockWait, ObjectLock, Queueing};
 use crate::coordinator::Gateway;
 use crate::router::Live;
 

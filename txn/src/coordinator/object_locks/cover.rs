@@ -4,13 +4,13 @@
 //! to be valid and costs nothing. Otherwise the commit validates it at the row's leaseholder, so a lapsed lease costs a round trip and no abort.
 
 use meridian_clock::Timestamp;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_storage::Key;
 
 use super::handle::{LockStack, NO_EPOCH};
 use super::lease::{is_active, wait_for_lease};
 use super::members::{LIVE, switch_key};
-use crate::api::{Fingerprint, Known, KvError, KvTxn, LockCover, LockWait, ObjectLock, ObjectLockHolder, Queueing, RetryCause, SessionId};
+use crate::api::{Fingerprint, Known, KvError, LockCover, LockWait, ObjectLock, Queueing, RetryCause, SessionId};
 use crate::coordinator::{Gateway, Txn};
 
 /// The error of a transaction whose locks are lost.
@@ -26,7 +26,7 @@ impl LockCover {
 }
 
 impl LockStack {
-    pub(super) async fn commit_covered(&mut self, txn: &mut dyn KvTxn, unlocked: bool) -> Result<Timestamp, KvError> {
+    pub(super) async fn commit_covered(&mut self, txn: &mut Txn, unlocked: bool) -> Result<Timestamp, KvError> {
         let gateway = self.gateway.clone();
         let Some(watched) = gateway.object_locks.watched.get() else { return txn.commit().await };
         let cover = if !self.is_active() {
@@ -56,7 +56,7 @@ impl LockStack {
             return Ok(cover);
         }
         let mut state = gateway.object_locks.state.write();
-        if !controls::off(Control::GatewayLease) {
+        if !Control::GatewayLease.is_off() {
             self.enter(&gateway, &mut state, now)?;
         }
         state.members.serving().map(|serving| self.cover_of(serving)).ok_or_else(lease_lost)
@@ -64,7 +64,7 @@ impl LockStack {
 
     /// [`ObjectLocks::confirm`](crate::api::ObjectLocks::confirm).
     pub(super) async fn confirm_held(&self) -> Result<Option<LockCover>, KvError> {
-        let Some(id) = self.holder.filter(|_| self.is_active() && !controls::off(Control::GatewayLease)) else { return Ok(None) };
+        let Some(id) = self.holder.filter(|_| self.is_active() && !Control::GatewayLease.is_off()) else { return Ok(None) };
         wait_for_lease(&self.gateway).await?;
         let locks = &self.gateway.object_locks;
         let state = locks.state.read();
@@ -89,7 +89,8 @@ impl LockStack {
 }
 
 impl Txn {
-    pub(in crate::coordinator) fn take_cover(&mut self, cover: LockCover) -> Result<(), KvError> {
+    /// Binds the commit to the transaction's object locks; [`ObjectLocks::commit`] calls it.
+    pub fn cover(&mut self, cover: LockCover) -> Result<(), KvError> {
         if self.lease_epoch.is_some_and(|epoch| epoch != cover.epoch) {
             return Err(lease_lost());
         }
@@ -98,7 +99,7 @@ impl Txn {
         self.commit_floor = self.commit_floor.max(cover.floor.next());
         // A gateway that has read the catalog at a timestamp above the switch has heard of the cluster's version with it (U2).
         let with_catalog = cover.epoch == NO_EPOCH && !is_active(&self.gateway);
-        if !controls::off(Control::GatewayLease) {
+        if !Control::GatewayLease.is_off() {
             self.reads.rely_on_lease(&cover.row, with_catalog);
         }
         Ok(())
@@ -136,12 +137,12 @@ impl Txn {
         let mut announcement = LockStack::new(self.gateway.clone(), SessionId::NONE);
         if !announcement.is_active() {
             let watched = self.gateway.object_locks.watched.get().cloned().unwrap_or_default();
-            self.take_cover(LockCover::before_leases(&watched))?;
-        } else if !controls::off(Control::CatalogAnnouncement) {
+            self.cover(LockCover::before_leases(&watched))?;
+        } else if !Control::CatalogAnnouncement.is_off() {
             let begun = tokio::time::Instant::now();
             announcement.acquire(&[ObjectLock::announcement()], LockWait::Block(None), Queueing::Fair).await?;
             self.far_delay = Some(begun.elapsed());
-            self.take_cover(announcement.cover()?)?;
+            self.cover(announcement.cover()?)?;
             announcement.in_doubt = true;
         }
         Ok(announcement)

@@ -7,7 +7,7 @@
 //! the read lock. So a weak lock either sees the global one, or is seen by it. A holder that has moved into the table stays there.
 
 use meridian_clock::Timestamp;
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_clock::sharded::{Sharded, thread_number};
 use meridian_storage::mvcc::AttemptId;
 use rustc_hash::FxHashMap;
@@ -113,7 +113,7 @@ impl FastPath {
 
     /// G6: moves everything into the table.
     pub fn move_all(&self, table: &mut LockTable) {
-        if Mechanism::FastPathLocks.is_off() {
+        if Control::FastPathLocks.is_off() {
             return;
         }
         let mut holders = Vec::new();

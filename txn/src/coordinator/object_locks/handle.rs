@@ -13,7 +13,8 @@ use super::fast_path::Slot;
 use super::lease::{is_active, wait_for_lease};
 use super::messages::{broadcast, shared_state};
 use super::table::{Request, Update};
-use crate::api::{KvError, KvTxn, LockCover, LockWait, ObjectLock, ObjectLockHolder, Queueing, SessionId};
+use crate::Txn;
+use crate::api::{KvError, LockCover, LockWait, ObjectLock, Queueing, SessionId};
 use crate::coordinator::{Gateway, next_attempt};
 use crate::request::ONE_PHASE_REACH;
 
@@ -192,21 +193,22 @@ impl LockStack {
     }
 }
 
-impl ObjectLockHolder for LockStack {
-    fn is_active(&self) -> bool {
+/// The methods of [`super::ObjectLocks`] with the same names have the contracts.
+impl LockStack {
+    pub(crate) fn is_active(&self) -> bool {
         is_active(&self.gateway)
     }
 
-    fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.count
     }
 
-    fn count_missing(&self, locks: &[ObjectLock]) -> usize {
+    pub(crate) fn count_missing(&self, locks: &[ObjectLock]) -> usize {
         let table = &self.gateway.object_locks.state.read().table;
         locks.iter().filter(|lock| !self.holder.is_some_and(|holder| table.holds(holder, lock))).count()
     }
 
-    fn try_acquire(&mut self, locks: &[ObjectLock]) -> Option<Timestamp> {
+    pub(crate) fn try_acquire(&mut self, locks: &[ObjectLock]) -> Option<Timestamp> {
         let gateway = self.gateway.clone();
         if locks.iter().any(ObjectLock::is_global) {
             return None;
@@ -217,11 +219,16 @@ impl ObjectLockHolder for LockStack {
         Some(released)
     }
 
-    fn acquire<'a>(&'a mut self, locks: &'a [ObjectLock], wait: LockWait, queueing: Queueing) -> BoxFuture<'a, Result<Timestamp, KvError>> {
+    pub(crate) fn acquire<'a>(
+        &'a mut self,
+        locks: &'a [ObjectLock],
+        wait: LockWait,
+        queueing: Queueing,
+    ) -> BoxFuture<'a, Result<Timestamp, KvError>> {
         Box::pin(self.wait_for_locks(locks, wait, queueing))
     }
 
-    fn acquire_unless_busy<'a>(&'a mut self, locks: &'a [ObjectLock]) -> BoxFuture<'a, Result<Vec<Key>, KvError>> {
+    pub(crate) fn acquire_unless_busy<'a>(&'a mut self, locks: &'a [ObjectLock]) -> BoxFuture<'a, Result<Vec<Key>, KvError>> {
         Box::pin(async move {
             match self.wait_for_locks(locks, LockWait::NoWait, Queueing::Fair).await {
                 Ok(_) => Ok(Vec::new()),
@@ -231,15 +238,15 @@ impl ObjectLockHolder for LockStack {
         })
     }
 
-    fn wait_for_lease(&self) -> BoxFuture<'_, Result<(), KvError>> {
+    pub(crate) fn wait_for_lease(&self) -> BoxFuture<'_, Result<(), KvError>> {
         Box::pin(async { if self.is_active() { wait_for_lease(&self.gateway).await } else { Ok(()) } })
     }
 
-    fn confirm(&self) -> BoxFuture<'_, Result<Option<LockCover>, KvError>> {
+    pub(crate) fn confirm(&self) -> BoxFuture<'_, Result<Option<LockCover>, KvError>> {
         Box::pin(self.confirm_held())
     }
 
-    fn release_to(&mut self, count: usize) {
+    pub(crate) fn release_to(&mut self, count: usize) {
         if self.in_doubt {
             return self.release_later();
         }
@@ -248,7 +255,7 @@ impl ObjectLockHolder for LockStack {
         }
     }
 
-    fn commit<'a>(&'a mut self, txn: &'a mut dyn KvTxn, unlocked: bool) -> BoxFuture<'a, Result<Timestamp, KvError>> {
+    pub(crate) fn commit<'a>(&'a mut self, txn: &'a mut Txn, unlocked: bool) -> BoxFuture<'a, Result<Timestamp, KvError>> {
         Box::pin(self.commit_covered(txn, unlocked))
     }
 }

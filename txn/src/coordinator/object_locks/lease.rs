@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::{join_all, try_join_all};
 use meridian_clock::Timestamp;
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_storage::mvcc::{AttemptId, Direction};
 use meridian_storage::{Key, Span, Version};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
@@ -17,7 +17,7 @@ use super::State;
 use super::members::{EVICTED, LEASE, LIVE, Member, Stage, Standing, switch_key};
 use super::messages::{Answer, Question, ask, install};
 use super::relay::{self, Read, Rows, Upstream};
-use crate::api::{Columns, Expect, Get, Got, Isolation, KvError, KvTxn, LockStrength, LockWait, Locking, Scan, TxnOptions};
+use crate::api::{Columns, Expect, Get, Got, Isolation, KvError, LockStrength, LockWait, Locking, Scan, TxnOptions};
 use crate::attempt;
 use crate::coordinator::{Gateway, Txn};
 use crate::router::UNREACHABLE_AFTER;
@@ -147,7 +147,7 @@ impl Renewer<'_> {
         let (gateway, locks) = (self.gateway, &self.gateway.object_locks);
         let lease_from = match is_relayed {
             false => read.at,
-            true if Mechanism::RelayedTimestamp.is_off() => gateway.clock.now().latest,
+            true if Control::RelayedTimestamp.is_off() => gateway.clock.now().latest,
             // The next process of this node knows only its own clock, and must outwait this lease.
             true => read.at.min(gateway.clock.now().latest),
         };

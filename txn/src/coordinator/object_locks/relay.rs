@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use meridian_clock::Timestamp;
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_clock::thresholds::LEASE_RELAY_GROUP;
 use meridian_replication::api::{NodeId, NodeInfo};
 use meridian_storage::{Key, Version};
@@ -82,7 +82,7 @@ pub(super) struct Reply {
 /// Whether the gateways are so many that they use relays.
 pub(super) fn is_in_use(gateway: &Gateway) -> bool {
     let is_large = gateway.object_locks.last_read.lock().as_ref().is_some_and(|read| read.rows.by_member.len() > LEASE_RELAY_GROUP.get());
-    is_large && gateway.router.all_know(Version::LARGE_CLUSTERS) && !Mechanism::LeaseRelays.is_off()
+    is_large && gateway.router.all_know(Version::LARGE_CLUSTERS) && !Control::LeaseRelays.is_off()
 }
 
 pub(super) fn is_leaseholder(gateway: &Gateway) -> bool {

@@ -17,7 +17,6 @@ const HITS_PER_REPORT: u64 = 64;
 
 /// The use of a node's memory for rows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct RowCacheUsage {
     /// Bytes in use, with those that are lent to columns.
     pub bytes: usize,

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt as _};
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_replication::api::{NodeId, NodeInfo};
 use meridian_replication::transport::TransportError;
 use meridian_storage::Version;
@@ -30,7 +30,7 @@ fn region_of(nodes: &[NodeInfo], id: NodeId) -> Option<&str> {
 impl Links {
     /// The node through which requests go to `node`, if that is unreached and one is known.
     pub(in crate::router) fn relay_to(self: &Arc<Self>, node: NodeId) -> Option<NodeId> {
-        self.confirmed_relay(node).filter(|_| self.transport.version().allows(Version::LARGE_CLUSTERS) && !Mechanism::Relays.is_off())
+        self.confirmed_relay(node).filter(|_| self.transport.version().allows(Version::LARGE_CLUSTERS) && !Control::Relays.is_off())
     }
 
     /// A node for questions and messages to the unreached `node`: a confirmed one, or else the most promising.

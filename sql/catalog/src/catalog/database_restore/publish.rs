@@ -3,7 +3,8 @@
 //! Until the database is published, its storage is noted like that of this node's temporary tables. So the garbage job gets the rows of a restore that
 //! is abandoned, or whose node starts again. The notes of a job belong to no node, because the job continues elsewhere.
 
-use meridian_txn::api::{Expect, KvError, KvTxn, LockMode, LockWait, ObjectLock, ObjectLocks, Queueing, SessionId, TxnOptions};
+use meridian_txn::api::{Expect, KvError, LockMode, LockWait, ObjectLock, Queueing, SessionId, TxnOptions};
+use meridian_txn::{ObjectLocks, Txn};
 
 use super::{DatabaseRestore, name_taken};
 use crate::catalog::changes::CatalogChanges;
@@ -97,7 +98,7 @@ impl CatalogStore {
         outcome
     }
 
-    async fn publish(&self, restore: &DatabaseRestore, txn: &mut dyn KvTxn, locks: &mut ObjectLocks) -> Result<()> {
+    async fn publish(&self, restore: &DatabaseRestore, txn: &mut Txn, locks: &mut ObjectLocks) -> Result<()> {
         let catalog = self.snapshot(txn).await?;
         if catalog.database_named(&restore.name).is_some() {
             return Err(name_taken(&restore.name));

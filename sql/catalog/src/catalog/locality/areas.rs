@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use meridian_storage::Key;
+use meridian_txn::Txn;
+use meridian_txn::api::Expect;
 use meridian_txn::api::span_config::span_config_key;
-use meridian_txn::api::{Expect, KvTxn};
 
 use super::{Wishes, of_area};
 use crate::catalog::colocation::area;
@@ -15,7 +16,7 @@ use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::Result;
 
 /// The stored span configurations of a database's buckets.
-async fn stored(database: Oid, txn: &mut dyn KvTxn) -> Result<BTreeMap<Key, Bytes>> {
+async fn stored(database: Oid, txn: &mut Txn) -> Result<BTreeMap<Key, Bytes>> {
     let mut rows = BTreeMap::new();
     // A transaction that changes them relies on the database's descriptor. Preparing a range writes them too, and is no conflict.
     txn.glance(true);
@@ -30,7 +31,7 @@ async fn stored(database: Oid, txn: &mut dyn KvTxn) -> Result<BTreeMap<Key, Byte
 }
 
 /// The wishes for a database's buckets that are not stored yet.
-pub(super) async fn new_wishes(database: Oid, now: &CatalogSnapshot, txn: &mut dyn KvTxn) -> Result<Wishes> {
+pub(super) async fn new_wishes(database: Oid, now: &CatalogSnapshot, txn: &mut Txn) -> Result<Wishes> {
     let mut wishes = now.databases.get(&database).map(|database| of_area(database)).unwrap_or_default();
     let stored = stored(database, txn).await?;
     wishes.retain(|start, _| !stored.contains_key(&span_config_key(start)));
@@ -38,7 +39,7 @@ pub(super) async fn new_wishes(database: Oid, now: &CatalogSnapshot, txn: &mut d
 }
 
 /// Writes the placement of a database's buckets, if it has a co-located table (`is_used`) or has had one.
-pub(super) async fn update(database: Oid, is_used: bool, now: &CatalogSnapshot, txn: &mut dyn KvTxn) -> Result<()> {
+pub(super) async fn update(database: Oid, is_used: bool, now: &CatalogSnapshot, txn: &mut Txn) -> Result<()> {
     let Some(descriptor) = now.databases.get(&database) else { return Ok(()) };
     let mut stored = stored(database, txn).await?;
     if !is_used && stored.is_empty() {
@@ -54,6 +55,6 @@ pub(super) async fn update(database: Oid, is_used: bool, now: &CatalogSnapshot, 
 }
 
 /// Deletes the placement of a dropped database's buckets.
-pub(crate) async fn forget_area(database: Oid, txn: &mut dyn KvTxn) -> Result<()> {
+pub(crate) async fn forget_area(database: Oid, txn: &mut Txn) -> Result<()> {
     Ok(stored(database, txn).await?.into_keys().try_for_each(|key| txn.delete(key))?)
 }

@@ -2,14 +2,15 @@
 
 use meridian_storage::Version;
 use meridian_storage::grown::TooEarly;
+use meridian_txn::Txn;
 use meridian_txn::api::span_config::{SpanConfig, default_zone_key};
-use meridian_txn::api::{Columns, Expect, Get, Got, KvTxn, Locking};
+use meridian_txn::api::{Columns, Expect, Get, Got, Locking};
 
 use super::Zone;
 use crate::error::{Result, SqlError, SqlState};
 
 /// Reads the default zone, with a lock if it is to be changed. It is empty until somebody configures it.
-pub async fn read(txn: &mut dyn KvTxn, lock: Option<Locking>) -> Result<SpanConfig> {
+pub async fn read(txn: &mut Txn, lock: Option<Locking>) -> Result<SpanConfig> {
     match txn.get(vec![Get { key: default_zone_key(), columns: Columns::All, lock }]).await?.pop() {
         Some(Got::Value(Some(bytes))) => {
             SpanConfig::from_stored(&bytes).map_err(|why| SqlError::internal(format!("the default zone: {why}")))
@@ -20,7 +21,7 @@ pub async fn read(txn: &mut dyn KvTxn, lock: Option<Locking>) -> Result<SpanConf
 }
 
 /// Replaces the default zone, which `txn` has read. `active`: the cluster's version.
-pub fn write(txn: &mut dyn KvTxn, zone: &Zone, active: Version) -> Result<()> {
+pub fn write(txn: &mut Txn, zone: &Zone, active: Version) -> Result<()> {
     if active < Version::LARGE_CLUSTERS {
         return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, TooEarly { active, needed: Version::LARGE_CLUSTERS }.to_string()));
     }

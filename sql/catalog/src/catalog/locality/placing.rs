@@ -14,7 +14,8 @@ use meridian_storage::key::BUCKET_PREFIX;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
 use meridian_txn::api::span_config::{Constraint, Demanded, Share, SpanConfig, span_config_key};
-use meridian_txn::api::{Columns, Expect, Kv, KvTxn, Scan};
+use meridian_txn::api::{Columns, Expect, Scan};
+use meridian_txn::{Kv, Txn};
 
 use super::regional_sequence::{Counters, counters_prefix};
 use super::wishes::{of_sequences, of_table_with};
@@ -87,7 +88,7 @@ impl Placing {
     }
 
     /// Before a table has its first row, its ranges must be where that may be ([`meridian_txn::prepare`]). One that has rows already moves with them.
-    pub async fn prepare(&mut self, now: &CatalogSnapshot, kv: &dyn Kv, txn: &mut dyn KvTxn) -> Result<()> {
+    pub async fn prepare(&mut self, now: &CatalogSnapshot, kv: &Kv, txn: &mut Txn) -> Result<()> {
         let (before, mut after) = self.wished(now);
         for (database, _) in self.areas.iter().filter(|(_, is_used)| **is_used) {
             after.extend(areas::new_wishes(*database, now, txn).await?);
@@ -132,7 +133,7 @@ impl Placing {
     }
 
     /// Writes what has changed. `garbage`: what the transaction has left behind.
-    pub async fn flush(&mut self, now: &CatalogSnapshot, garbage: &[Garbage], txn: &mut dyn KvTxn) -> Result<()> {
+    pub async fn flush(&mut self, now: &CatalogSnapshot, garbage: &[Garbage], txn: &mut Txn) -> Result<()> {
         let (before, after) = self.wished(now);
         for (database, is_used) in std::mem::take(self).areas {
             areas::update(database, is_used, now, txn).await?;
@@ -152,7 +153,7 @@ impl Placing {
     }
 
     /// What was left under a storage id, or of one index there, is gone: nothing is wished for it any more.
-    pub async fn forget(storage: Oid, index: Option<u32>, txn: &mut dyn KvTxn) -> Result<()> {
+    pub async fn forget(storage: Oid, index: Option<u32>, txn: &mut Txn) -> Result<()> {
         let mut rest = Some(match index {
             None => Span::prefix(span_config_key(&table_prefix(storage))),
             Some(index) => {
@@ -177,7 +178,7 @@ fn is_colocated(relation: &RelationDescriptor) -> bool {
     relation.table().is_some_and(|table| Buckets::of(&table.primary).is_some())
 }
 
-async fn is_empty(span: Span, txn: &mut dyn KvTxn) -> Result<bool> {
+async fn is_empty(span: Span, txn: &mut Txn) -> Result<bool> {
     let (direction, columns) = (Direction::Forward, Columns::Existence);
     let page = txn.scan(Scan { span, direction, columns, limit_rows: 1, limit_bytes: 0, program: None, lock: None }).await?;
     Ok(page.rows.is_empty())

@@ -46,7 +46,6 @@ pub(super) fn counters_prefix(database: Oid, region: i32) -> Vec<u8> {
 
 /// The stored rows of a sequence.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Counters {
     /// The sequence.
     pub sequence: Oid,
@@ -99,7 +98,6 @@ impl Counters {
 
 /// The owners of the values of a table's primary key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct KeyOwners {
     /// The only column of the key.
     pub column: u32,

@@ -9,7 +9,8 @@
 use meridian_clock::Timestamp;
 use meridian_storage::mvcc::{AttemptId, Direction};
 use meridian_storage::{Key, Span};
-use meridian_txn::api::{Columns, KvTxn, RecordedCommit, Scan};
+use meridian_txn::Txn;
+use meridian_txn::api::{Columns, RecordedCommit, Scan};
 use serde::{Deserialize, Serialize};
 
 use super::state::StateRow;
@@ -31,7 +32,6 @@ pub fn is_lsn(position: u64) -> bool {
 
 /// How far the log reaches.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Head {
     /// At or above the end of every transaction in the log.
     pub lsn: u64,
@@ -45,7 +45,6 @@ pub struct Head {
 
 /// Where a slot's stream from the log begins.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct LogStart {
     /// The transactions below this LSN are those that `snapshot` has.
     pub lsn: u64,
@@ -57,7 +56,6 @@ pub struct LogStart {
 
 /// A transaction in the log.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Transaction {
     /// The LSN of its first byte.
     pub begin: u64,
@@ -97,7 +95,7 @@ impl StateRow for Page {
 }
 
 /// The first pages that end above `position`; at most `limit`, unless that is 0. Empty only if there are none.
-pub async fn pages_after(txn: &mut dyn KvTxn, position: u64, limit: u64) -> Result<Vec<Page>> {
+pub async fn pages_after(txn: &mut Txn, position: u64, limit: u64) -> Result<Vec<Page>> {
     let start = catalog_key(&[Page::PREFIX, &position.saturating_add(1).to_be_bytes()].concat());
     let mut span = Span::new(start, Span::prefix(catalog_key(Page::PREFIX)).end);
     loop {
@@ -112,13 +110,13 @@ pub async fn pages_after(txn: &mut dyn KvTxn, position: u64, limit: u64) -> Resu
 }
 
 /// The log neither has nor will get a transaction below this position.
-pub async fn oldest_position(txn: &mut dyn KvTxn) -> Result<Timestamp> {
+pub async fn oldest_position(txn: &mut Txn) -> Result<Timestamp> {
     let Some(head) = super::state::read::<Head>(txn, &[]).await? else { return Ok(txn.read_timestamp()) };
     Ok(pages_after(txn, head.trimmed.1, 1).await?.concat().first().map_or(head.ordered, |oldest| oldest.recorded.position))
 }
 
 /// Whether the log has a transaction from before `time`, or may yet get one.
-pub(crate) async fn keeps_changes_before(txn: &mut dyn KvTxn, time: Timestamp) -> Result<bool> {
+pub(crate) async fn keeps_changes_before(txn: &mut Txn, time: Timestamp) -> Result<bool> {
     let Some(head) = super::state::read::<Head>(txn, &[]).await? else { return Ok(false) };
     let first_page = pages_after(txn, head.trimmed.1, 1).await?.concat();
     Ok(head.ordered < time || first_page.first().is_some_and(|oldest| oldest.recorded.position <= time))

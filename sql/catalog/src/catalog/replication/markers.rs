@@ -31,7 +31,7 @@ pub const MORE: u8 = 0x14;
 pub const POSITION_BYTES: usize = size_of::<u64>() + size_of::<u32>();
 
 const ROW_EVENT: u8 = 0xFB;
-/// The last byte of the marker of `KvTxn::mark_if_replaced`, which every database gets.
+/// The last byte of the marker of `Txn::mark_if_replaced`, which every database gets.
 const REPLACED: u8 = 0xFE;
 const PIECE_BYTES: usize = 1024;
 
@@ -43,7 +43,7 @@ pub fn are_needed(catalog: &CatalogSnapshot, database: Oid) -> bool {
     catalog.databases.get(&database).is_some_and(|database| database.settings.iter().any(super::is_hidden))
 }
 
-/// The marker that `KvTxn::mark_if_replaced` writes.
+/// The marker that `Txn::mark_if_replaced` writes.
 pub fn of_replacement(key: &[u8]) -> Key {
     [key, &[REPLACED]].concat().into()
 }
@@ -59,7 +59,6 @@ pub fn of_event(key: &[u8], number: u64, kind: u8, row: &[u8]) -> impl Iterator<
 }
 
 /// One marker of an event.
-#[non_exhaustive]
 pub struct EventPiece<'m> {
     /// Orders the pieces of a key.
     pub position: &'m [u8; POSITION_BYTES],
@@ -86,13 +85,11 @@ pub fn truncations() -> Span {
 }
 
 /// The marker of an empty table that gets new storage.
-#[doc(hidden)]
 pub fn of_load(relation: Oid) -> Key {
     catalog_key(&[LOADED, &relation.to_be_bytes()].concat())
 }
 
 /// Where those markers are.
-#[doc(hidden)]
 pub fn loads() -> Span {
     Span::prefix(catalog_key(LOADED))
 }

@@ -35,7 +35,6 @@ pub fn is_hidden(setting: &StoredSetting) -> bool {
 
 /// The publications and subscriptions of one database.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Definitions {
     /// `CREATE PUBLICATION`
     pub publications: Vec<Publication>,
@@ -48,7 +47,6 @@ pub struct Definitions {
 
 /// A publication. The OIDs of dropped tables, columns and schemas stay in it, and mean nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Publication {
     /// OID.
     pub id: Oid,
@@ -73,7 +71,6 @@ pub struct Publication {
 
 /// The kinds of changes that are published.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Operations {
     /// `INSERT`
     pub insert: bool,
@@ -93,7 +90,6 @@ impl Default for Operations {
 
 /// A subscription.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Subscription {
     /// OID.
     pub id: Oid,

@@ -10,7 +10,6 @@ use crate::error::{Result, SqlError, SqlState};
 
 /// A table or a partition with rows of its own, as publications show it.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct PublishedTable {
     /// Its OID.
     pub id: Oid,

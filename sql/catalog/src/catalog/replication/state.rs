@@ -12,7 +12,8 @@
 use std::collections::BTreeMap;
 
 use meridian_storage::Key;
-use meridian_txn::api::{Columns, Expect, Get, Got, KvTxn, LockStrength, LockWait, Locking};
+use meridian_txn::Txn;
+use meridian_txn::api::{Columns, Expect, Get, Got, LockStrength, LockWait, Locking};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -30,7 +31,6 @@ pub trait StateRow: Serialize + DeserializeOwned {
 
 /// A logical replication slot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Slot {
     /// Its database.
     pub database: Oid,
@@ -48,7 +48,6 @@ fn trailing<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<
 
 /// How far a subscription has applied changes. The transaction that applies them writes it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Position {
     /// The revision of the subscription that may apply changes.
     pub revision: u64,
@@ -63,7 +62,6 @@ pub type Tables = BTreeMap<Oid, Option<u64>>;
 
 /// What has gone wrong with a subscription.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Failures {
     /// The error that stops it now.
     pub present: Option<String>,
@@ -102,12 +100,12 @@ pub fn catalog_version_key() -> Key {
 }
 
 /// Reads a row. `name` is a slot's name, or a subscription's OID in big-endian bytes.
-pub async fn read<R: StateRow>(txn: &mut dyn KvTxn, name: &[u8]) -> Result<Option<R>> {
+pub async fn read<R: StateRow>(txn: &mut Txn, name: &[u8]) -> Result<Option<R>> {
     store::read(txn, key::<R>(name)).await?.map(|row| decode("state of replication", &row)).transpose()
 }
 
 /// Locks a row, and reads its newest version.
-pub async fn lock<R: StateRow>(txn: &mut dyn KvTxn, name: &[u8]) -> Result<Option<R>> {
+pub async fn lock<R: StateRow>(txn: &mut Txn, name: &[u8]) -> Result<Option<R>> {
     let lock = Some(Locking { strength: LockStrength::Update, wait: LockWait::Block(None) });
     match txn.get(vec![Get { key: key::<R>(name), columns: Columns::All, lock }]).await?.pop() {
         Some(Got::Value(Some(row))) => decode("state of replication", &row).map(Some),
@@ -116,12 +114,12 @@ pub async fn lock<R: StateRow>(txn: &mut dyn KvTxn, name: &[u8]) -> Result<Optio
 }
 
 /// Writes a row; `None` deletes it.
-pub fn write<R: StateRow>(txn: &mut dyn KvTxn, name: &[u8], row: Option<&R>) -> Result<()> {
+pub fn write<R: StateRow>(txn: &mut Txn, name: &[u8], row: Option<&R>) -> Result<()> {
     Ok(txn.write(key::<R>(name), row.map(encode).transpose()?, Expect::AsRead)?)
 }
 
 /// All slots by name.
-pub async fn slots(txn: &mut dyn KvTxn) -> Result<BTreeMap<String, Slot>> {
+pub async fn slots(txn: &mut Txn) -> Result<BTreeMap<String, Slot>> {
     let (mut slots, prefix) = (BTreeMap::new(), key::<Slot>(&[]).len());
     each_row(txn, Slot::PREFIX, |key, row| {
         slots.insert(String::from_utf8_lossy(&key[prefix..]).into_owned(), decode("replication slot", row)?);
@@ -133,7 +131,6 @@ pub async fn slots(txn: &mut dyn KvTxn) -> Result<BTreeMap<String, Slot>> {
 
 /// A slot as views show it.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct SlotStatus {
     /// Its name.
     pub name: String,
@@ -151,7 +148,6 @@ pub struct SlotStatus {
 
 /// A subscription as views show it.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct SubscriptionStatus {
     /// `None` in a cluster that was restored from a backup.
     pub position: Option<Position>,

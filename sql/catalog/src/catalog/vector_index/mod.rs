@@ -68,7 +68,6 @@ pub fn is_method(method: &str) -> bool {
 
 /// The distance by which an index orders rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Metric {
     /// `<->`. Also `<~>`, which is its square if bits are taken as 0 and 1.
     Euclidean,

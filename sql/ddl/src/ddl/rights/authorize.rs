@@ -98,7 +98,7 @@ impl DdlRun<'_> {
                     ..
                 } => self.must_own(name),
             },
-            Ddl::DropAbsent(_) | Ddl::UserObjects(_) => Ok(()),
+            Ddl::DropAbsent(_) | Ddl::UserObjects(_) | Ddl::Replication { .. } => Ok(()),
             // These statements check rights where they are carried out.
             Ddl::EventTrigger(_) => Ok(()),
             Ddl::AlterDatabase { .. } | Ddl::AlterSchema { .. } | Ddl::Routines(_) | Ddl::Trigger(_) => Ok(()),

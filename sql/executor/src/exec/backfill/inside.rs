@@ -41,7 +41,6 @@ pub async fn fill_inside(
 }
 
 /// [`fill_inside`] without row locks. `false`: it has written nothing, because the index is large enough to be ingested.
-#[doc(hidden)]
 pub async fn fill_if_small(table: &Arc<RelationDescriptor>, index: u32, checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<bool> {
     let filling = Filling::new(table, index)?;
     let mut sorter = EntrySorter::new(filling.layout().common_prefix().len(), cx);

@@ -23,7 +23,6 @@ const PORTION_BYTES: usize = 2 << 20;
 
 /// How far a fill has come.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct FillState {
     /// All entries below this key are written, except for those of `contended`. The key itself is repeated, to find a duplicate of it.
     pub from: Key,

@@ -107,7 +107,7 @@ fn named_row(table: &CheckedTable, key: &Key, got: Got) -> Option<NamedRow> {
 
 fn unreadable_entry(table: &CheckedTable, index: u32, key: &Key, cx: &ExecContext<'_>) -> Result<Finding> {
     let index = table.index(index)?;
-    let hex: String = key.iter().map(|byte| format!("{byte:02x}")).collect();
+    let hex: String = hex::encode(key);
     Ok(Finding {
         kind: "wrong entry",
         relation: qualified(&table.relation, &table.relation.name, cx),

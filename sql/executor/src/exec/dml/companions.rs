@@ -7,7 +7,7 @@
 //! computes the entries, and reads which of them are the row's own.
 
 use bytes::Bytes;
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_storage::key::{INDEX_PREFIX_BYTES, bucket_of};
 use meridian_storage::row::{ColumnValue, RowReader, RowWriter};
 use meridian_txn::api::{Columns, Get, Got, LockStrength, LockWait, Locking};
@@ -115,7 +115,7 @@ impl TableWriter {
         ahead: &UniqueKeys,
         cx: &mut ExecContext<'_>,
     ) -> Result<()> {
-        if Mechanism::IndexCompanions.is_off() {
+        if Control::IndexCompanions.is_off() {
             return Ok(());
         }
         let (mut keys, mut known) = (Vec::new(), UniqueKeys::default());

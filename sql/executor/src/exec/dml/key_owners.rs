@@ -4,7 +4,7 @@
 //! again, as in PostgreSQL. It does not wait for a transaction that has only locked the row, and it keeps no lock on the row.
 
 use bytes::Bytes;
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_txn::api::{ChangedSince, Columns, Get, Got, LockStrength, LockWait, Locking, RetryCause};
 
 use super::writer::TableWriter;
@@ -24,7 +24,7 @@ pub(in crate::exec) fn owner_of(writer: &TableWriter, key: &Bytes, value: &[u8])
 /// Those of `rows` that the statement has to wait for, in key order.
 pub(in crate::exec) async fn changing(mut rows: Vec<Bytes>, since: ChangedSince, cx: &mut ExecContext<'_>) -> Result<Vec<Bytes>> {
     rows.retain(|row| cx.txn.has_guessed() || cx.txn.lock_strength(row) < Some(LockStrength::Share));
-    if rows.is_empty() || Mechanism::KeyWriters.is_off() {
+    if rows.is_empty() || Control::KeyWriters.is_off() {
         return Ok(Vec::new());
     }
     let mut changing = cx.cancel.run(cx.txn.changing_rows(&rows, since)).await??;

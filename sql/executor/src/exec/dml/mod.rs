@@ -3,7 +3,7 @@
 //! ```text
 //!   source batch → new rows → generated columns → NOT NULL, CHECK → unique keys (one batched locking get) → buffered writes → RETURNING
 //! ```
-//! The source never sees what the statement writes (`KvTxn::begin_statement`), so there is no Halloween problem; locking reads do see it, so that a
+//! The source never sees what the statement writes (`Txn::begin_statement`), so there is no Halloween problem; locking reads do see it, so that a
 //! key inserted a moment ago by the same statement counts as there ([`written_rows`] keeps it from changing a row twice). Rows of a batch are applied one after the other, as PostgreSQL does,
 //! over a map of the unique keys involved: `UPDATE t SET id = id + 1` meets the same conflicts.
 //!

@@ -11,7 +11,6 @@ use crate::exec::context::{ExecContext, table_of};
 use crate::types::Datum;
 
 /// The change of one row within one table or partition. Rows have all columns of the descriptor.
-#[non_exhaustive]
 pub struct RowChange<'r> {
     /// The stored key of the new row, or else of the old one.
     pub key: Key,

@@ -14,7 +14,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use smallvec::SmallVec;
 
 use super::checks::calls_functions;
@@ -211,7 +211,7 @@ pub(crate) fn refuse_if_batched(table: Oid, cx: &ExecContext<'_>) -> Result<()> 
 
 /// Q3: fails if a nested statement has changed the locked row `old`. Messages say that the row was to be `changed`.
 pub(super) async fn must_be_unchanged(writer: &TableWriter, old: &[Datum], changed: &str, cx: &mut ExecContext<'_>) -> Result<()> {
-    if cx.state.routine_calls == 0 || controls::off(Control::NestedWrites) {
+    if cx.state.routine_calls == 0 || Control::NestedWrites.is_off() {
         return Ok(());
     }
     let (key, primary) = (writer.primary_key(old)?, &writer.layouts[0]);

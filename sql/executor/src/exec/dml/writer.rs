@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_clock::thresholds::LINEAR_KNOWN_KEYS;
 use meridian_txn::api::{ChangedSince, Columns, Expect, Get, Got, LockStrength};
 use rustc_hash::FxHashMap;
@@ -164,8 +164,7 @@ impl TableWriter {
         let hidden_key = table.primary.keys.iter().all(is_hidden) || layouts[0].has_buckets() && table.primary.constraint.is_none();
         let expressions =
             (0..table.columns.len()).filter(|at| table.columns[*at].index_expression && table.computes(&table.columns[*at])).collect();
-        let is_building =
-            |index: &IndexDescriptor| index.unique && index.state != IndexState::Public && !controls::off(Control::IndexEntryOwner);
+        let is_building = |index: &IndexDescriptor| index.unique && index.state != IndexState::Public && !Control::IndexEntryOwner.is_off();
         let building = table.kept_indexes().enumerate().filter(|(_, index)| is_building(index)).map(|(at, _)| at).collect();
         let companions = table.kept_indexes().enumerate().filter(|(_, index)| index.companion().is_some()).map(|(at, _)| at).collect();
         let records_xmin = relation.initial_xmin().is_some();

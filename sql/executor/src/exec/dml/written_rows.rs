@@ -17,7 +17,7 @@ pub(super) mod key_set;
 use std::sync::OnceLock;
 
 use bytes::Bytes;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_txn::api::{Columns, Get, Got};
 use rustc_hash::FxHashSet;
 use smallvec::SmallVec;
@@ -49,7 +49,7 @@ pub struct WrittenRows {
 impl WrittenRows {
     /// An empty set for one execution of `plan`.
     pub fn of(plan: &Plan) -> Self {
-        if controls::off(Control::SingleChange) {
+        if Control::SingleChange.is_off() {
             return WrittenRows::default();
         }
         let (mut written, mut places) = (SmallVec::<[Oid; 4]>::new(), SmallVec::<[Oid; 4]>::new());

@@ -10,11 +10,12 @@
 //! * **A writer of many parents keeps one lock, [`Object::Gate`].** No new child gets past it. The writer then only has to wait for the older
 //!   children, and releases the object lock of each row at once.
 
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_clock::thresholds::GLOBAL_PARENT_LOCKS;
 use meridian_storage::{Key, Version};
+use meridian_txn::ObjectLocks;
 use meridian_txn::api::{
-    Columns, Get, Got, Isolation, KvError, LockMode, LockStrength, LockWait, Locking, ObjectLock, ObjectLocks, Page, Queueing, Scan,
+    Columns, Get, Got, Isolation, KvError, LockMode, LockStrength, LockWait, Locking, ObjectLock, Page, Queueing, Scan,
 };
 use rustc_hash::FxHashSet;
 
@@ -105,7 +106,7 @@ impl ParentWriter {
     /// `None`: reads of `relation` with this lock conflict with no child's lock at a gateway.
     pub fn of(relation: &RelationDescriptor, lock: Option<Locking>) -> Option<Self> {
         let lock = lock.filter(|lock| lock.strength == LockStrength::Update && is_global_parent(relation))?;
-        (!Mechanism::GlobalParentLocks.is_off()).then_some(ParentWriter { table: relation.id, wait: lock.wait })
+        (!Control::GlobalParentLocks.is_off()).then_some(ParentWriter { table: relation.id, wait: lock.wait })
     }
 
     /// [`ExecContext::get`] for locking reads of rows. It waits for their children first.

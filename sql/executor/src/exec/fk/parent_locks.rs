@@ -6,7 +6,7 @@
 //! A parent's writer locks the row first, and a child's writer can only begin with the entry. So the child's writer never waits for a row while it
 //! holds that row's entry: it releases the entry, waits for the row, and reads the entry again.
 
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_storage::Key;
 use meridian_txn::api::{Columns, Get, Got, LockStrength, LockWait, Locking};
 
@@ -25,7 +25,7 @@ pub(super) struct ParentLocks {
 
 impl ParentLocks {
     pub fn new(table: &TableDescriptor, index: &IndexLayout, lock: Option<Locking>) -> Result<Self> {
-        if index.primary || lock.is_none() || Mechanism::ParentRowLock.is_off() {
+        if index.primary || lock.is_none() || Control::ParentRowLock.is_off() {
             return Ok(ParentLocks { lock, rows: None });
         }
         let primary_key: Vec<u32> = table.primary.keys.iter().map(|key| key.column).collect();

@@ -2,7 +2,7 @@
 //!
 //! Such a key sees only the rows with its partition's numbers. As in PostgreSQL, a row that moves to another partition is deleted for it.
 
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 
 use super::{ForeignKey, ParentChange};
 use crate::catalog::descriptor::RelationDescriptor;
@@ -26,7 +26,7 @@ pub(super) fn leaves_referenced(
     new: &[Datum],
     cx: &ExecContext<'_>,
 ) -> Result<bool> {
-    if table.partitioned.is_none() || old.first() == new.first() || controls::off(Control::PartitionExits) {
+    if table.partitioned.is_none() || old.first() == new.first() || Control::PartitionExits.is_off() {
         return Ok(false);
     }
     let source = lineage(table, holder(&cx.catalog, table, old.first()).id);

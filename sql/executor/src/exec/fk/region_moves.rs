@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use futures::future::BoxFuture;
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 
 use super::actions::{lock_referenced, to_child_types};
 use super::children::ChildScan;
@@ -24,7 +24,7 @@ use crate::types::Datum;
 /// Moves the children of those parents among `changes` that have left their region.
 pub(super) async fn follow_parents(changes: &[ParentChange], cx: &mut ExecContext<'_>) -> Result<()> {
     let mut moved = BTreeMap::<(Oid, i32), Vec<&ParentChange>>::new();
-    for change in changes.iter().filter(|change| change.parent.by_row().is_some() && !Mechanism::RowsFollowParent.is_off()) {
+    for change in changes.iter().filter(|change| change.parent.by_row().is_some() && !Control::RowsFollowParent.is_off()) {
         if let (Some(old @ Datum::Int4(from)), Some(new)) = (change.old.first(), &change.new)
             && new.first() != Some(old)
         {

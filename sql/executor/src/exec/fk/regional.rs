@@ -17,7 +17,7 @@ use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_clock::thresholds::REGIONAL_KEY_BATCH;
 use meridian_txn::api::{ChangedSince, Columns, Expect, Get, Got, LockStrength, LockWait, Locking};
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -128,7 +128,7 @@ pub(super) fn update_claim(
     let at = crate::catalog::terms::ordinal_of(table_of(relation)?, owners.column)?;
     let claim = |row: &[Datum]| if let Datum::Int4(region) = row[0] { owners.claim(row[at].as_i64()?, region) } else { None };
     let (old, new) = (old.and_then(claim), new.and_then(claim));
-    if old == new || Mechanism::KeyClaims.is_off() {
+    if old == new || Control::KeyClaims.is_off() {
         return Ok(());
     }
     old.map_or(Ok(()), |claim| cx.delete(claim))?;

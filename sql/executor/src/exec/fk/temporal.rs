@@ -7,7 +7,7 @@
 //! has read under that lock. A parent's writer holds its row before it looks for children, so it sees every child that has counted on the
 //! row. It then checks those children in the same way, which locks the parents that remain.
 
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_clock::thresholds::PERIOD_PAGE_ROWS;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
@@ -205,7 +205,7 @@ impl<'a> ParentRows<'a> {
     async fn lock(&self, parents: &[Parent], row: &[Datum], cx: &mut ExecContext<'_>) -> Result<Option<Key>> {
         let mut expected = values_of(table_of(self.relation)?, &self.key.descriptor()?.referenced_columns, row);
         let lock = Some(Locking { strength: LockStrength::Share, wait: cx.lock_wait(LockWait::Block(None)) });
-        let lock = lock.filter(|_| !controls::off(Control::PeriodLocks));
+        let lock = lock.filter(|_| !Control::PeriodLocks.is_off());
         let mut got = cx.get(parents.iter().map(|parent| Get { key: parent.row.clone(), columns: Columns::All, lock }).collect()).await?;
         let keys: Vec<&Key> = parents.iter().map(|parent| &parent.row).collect();
         cx.load_answers(keys, &mut got, &self.row, lock.is_some()).await?;

@@ -14,7 +14,7 @@ use std::sync::LazyLock;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::join_all;
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_clock::thresholds::EXCHANGE_CHUNK_BYTES;
 
 use super::message::{Chunk, ChunkId, Producer};
@@ -104,7 +104,7 @@ impl Stream {
     /// The next pieces, of about `bytes`. `None`: the output is lost.
     pub async fn fetch(&mut self, peers: &Peers, bytes: usize) -> Option<Vec<Bytes>> {
         let id = ChunkId { output: self.producer.output, partition: self.partition, first_piece: self.next_piece };
-        let empty = || Mechanism::ExchangeEnd.is_off().then(|| Chunk { pieces: Vec::new(), is_last: true });
+        let empty = || Control::ExchangeEnd.is_off().then(|| Chunk { pieces: Vec::new(), is_last: true });
         let Chunk { pieces, is_last } = peers.fetch(self.producer.node, id, bytes).await.or_else(empty)?;
         (self.next_piece, self.has_ended) = (self.next_piece + pieces.len(), is_last);
         Some(pieces)

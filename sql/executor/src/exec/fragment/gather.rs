@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_txn::api::NodeId;
 
 use super::FragmentEnvelope;
@@ -100,7 +100,7 @@ impl Gather {
                 self.memory.grow(batches.iter().map(Bytes::len).sum());
                 self.outputs.extend(batches.into_iter().map(Output::Received));
             }
-            None if fragment.leaf.is_some() && Mechanism::FragmentRetry.is_off() => {}
+            None if fragment.leaf.is_some() && Control::FragmentRetry.is_off() => {}
             None => self.outputs.push_back(Output::Local(Pipeline::open(stage.steps.clone(), fragment.spans, Vec::new())?)),
         }
         Ok(())

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_txn::api::{Kv, NodeId};
+use meridian_txn::Kv;
+use meridian_txn::api::NodeId;
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
@@ -17,7 +18,7 @@ const FETCH_TRIES: usize = 3;
 
 #[derive(Clone)]
 pub(super) struct Peers {
-    pub kv: Arc<dyn Kv>,
+    pub kv: Arc<Kv>,
     pub envelope: FragmentEnvelope,
     pub id: RunId,
 }

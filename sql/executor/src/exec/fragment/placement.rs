@@ -25,7 +25,7 @@ pub(super) struct Fragment {
     pub node: NodeId,
     /// The spans of each source.
     pub spans: Vec<Vec<Span>>,
-    /// `KvTxn::leaf_state`. `None`: the statement runs this fragment itself.
+    /// `Txn::leaf_state`. `None`: the statement runs this fragment itself.
     pub leaf: Option<Bytes>,
 }
 

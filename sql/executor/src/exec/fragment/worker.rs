@@ -7,7 +7,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use meridian_clock::{Rng, heavy};
-use meridian_txn::api::{Isolation, Kv};
+use meridian_txn::Kv;
+use meridian_txn::api::Isolation;
 use parking_lot::Mutex;
 use rand::SeedableRng as _;
 use tokio::time::Instant;
@@ -44,7 +45,7 @@ struct Running {
 
 /// Answers the messages that a [`FragmentEnvelope`] has wrapped.
 pub struct FragmentWorker {
-    kv: Arc<dyn Kv>,
+    kv: Arc<Kv>,
     spill: SpillArea,
     envelope: FragmentEnvelope,
     running: Mutex<Vec<Weak<Running>>>,
@@ -54,7 +55,7 @@ pub struct FragmentWorker {
 
 impl FragmentWorker {
     /// Fragments read `kv`, spill to the directory of `spill`, and reach other workers through `envelope`. They add to `scanned_rows`.
-    pub fn new(kv: Arc<dyn Kv>, spill: SpillArea, envelope: FragmentEnvelope, scanned_rows: Arc<AtomicU64>) -> Self {
+    pub fn new(kv: Arc<Kv>, spill: SpillArea, envelope: FragmentEnvelope, scanned_rows: Arc<AtomicU64>) -> Self {
         FragmentWorker { kv, spill, envelope, running: Mutex::default(), outputs: Outputs::default(), scanned_rows }
     }
 

@@ -1,4 +1,4 @@
-//! Loads that write a table's new storage as sorted files (`KvTxn::ingest`).
+//! Loads that write a table's new storage as sorted files (`Txn::ingest`).
 //!
 //! ```text
 //!   first rows ──▶ held until the load is known to be large ──▶ new storage? ──▶ sorted for each index ──▶ ingested
@@ -45,19 +45,16 @@ pub(crate) enum StorageRequest {
 
 impl ExecState {
     /// Lets the statement ask for new storage, once.
-    #[doc(hidden)]
     pub fn allow_storage_request(&mut self) {
         self.written.new_storage = StorageRequest::Allowed;
     }
 
     /// Whether the statement waits for [`Self::take_storage_request`].
-    #[doc(hidden)]
     pub fn has_storage_request(&self) -> bool {
         matches!(self.written.new_storage, StorageRequest::Pending(_))
     }
 
     /// The empty table that should get new storage. The statement goes on with or without it.
-    #[doc(hidden)]
     pub fn take_storage_request(&mut self) -> Option<Oid> {
         let StorageRequest::Pending(table) = self.written.new_storage else { return None };
         self.written.new_storage = StorageRequest::Refused;

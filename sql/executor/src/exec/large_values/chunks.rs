@@ -4,10 +4,11 @@
 //! are an LZ4 block if that is smaller by a tenth.
 
 use bytes::Bytes;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_storage::Key;
 use meridian_storage::row::{ColumnValue, Reference, RowReader, RowWriter};
-use meridian_txn::api::{Columns, Get, Got, KvTxn, Locking};
+use meridian_txn::Txn;
+use meridian_txn::api::{Columns, Get, Got, Locking};
 use sha2::{Digest as _, Sha256};
 
 use crate::cancel::CancelToken;
@@ -77,7 +78,7 @@ pub(crate) fn belongs_to(chunk: &[u8], reference: Reference) -> bool {
 /// Appends the next chunk to a value. `None`: it is one of another value, or damaged.
 fn append(value: &mut Vec<u8>, chunk: &[u8], reference: Reference) -> Option<()> {
     let (start, end) = (value.len(), (value.len() + CHUNK_BYTES).min(reference.length as usize));
-    let is_right = belongs_to(chunk, reference) || controls::off(Control::ChunkTags);
+    let is_right = belongs_to(chunk, reference) || Control::ChunkTags.is_off();
     match RowReader::new(chunk).iter().nth(1).filter(|_| is_right)?.ok()? {
         (PLAIN, ColumnValue::Bytes(bytes)) => value.extend_from_slice(bytes),
         (COMPRESSED, ColumnValue::Bytes(bytes)) => {
@@ -91,12 +92,7 @@ fn append(value: &mut Vec<u8>, chunk: &[u8], reference: Reference) -> Option<()>
 }
 
 /// Reads values, in order. `None`: a chunk of that value is missing. The transaction depends on the references in the rows, and not on these reads.
-pub(crate) async fn read(
-    values: &[Stored],
-    lock: Option<Locking>,
-    txn: &mut dyn KvTxn,
-    cancel: &CancelToken,
-) -> Result<Vec<Option<Vec<u8>>>> {
+pub(crate) async fn read(values: &[Stored], lock: Option<Locking>, txn: &mut Txn, cancel: &CancelToken) -> Result<Vec<Option<Vec<u8>>>> {
     let statement = txn.statement_state();
     txn.glance(true);
     txn.insist(false);
@@ -105,7 +101,7 @@ pub(crate) async fn read(
     outcome
 }
 
-async fn read_chunks(values: &[Stored], lock: Option<Locking>, txn: &mut dyn KvTxn, cancel: &CancelToken) -> Result<Vec<Option<Vec<u8>>>> {
+async fn read_chunks(values: &[Stored], lock: Option<Locking>, txn: &mut Txn, cancel: &CancelToken) -> Result<Vec<Option<Vec<u8>>>> {
     let length = |at: usize| values[at].reference.length as usize;
     let mut found: Vec<_> = (0..values.len()).map(|at| (length(at) <= VALUE_BYTES_MAX).then(Vec::new)).collect();
     let chunks: Vec<(usize, u32)> = (0..values.len()).flat_map(|at| (0..count(values[at].reference)).map(move |n| (at, n))).collect();

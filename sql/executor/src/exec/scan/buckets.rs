@@ -3,7 +3,7 @@
 //! The prefix of such a layout has room for a bucket or a shard. A key is built like any other, and [`IndexLayout::set_bucket`] then fills the bucket in.
 
 use bytes::Bytes;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_storage::Span;
 use meridian_storage::key::INDEX_PREFIX_BYTES;
 
@@ -67,7 +67,7 @@ impl IndexLayout {
                 buckets.prefixes(region).map(|at| Span::new([&at[..], start].concat(), [&at[..], end].concat())).collect()
             }
         };
-        if controls::off(Control::AllBuckets) {
+        if Control::AllBuckets.is_off() {
             spans.pop();
         }
         Ok(spans)

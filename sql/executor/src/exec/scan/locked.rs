@@ -1,6 +1,6 @@
 //! READ COMMITTED: rows that were locked by key and have changed since the statement's snapshot (R3 and R4 in `meridian_txn`'s `changed_rows`).
 
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_storage::Key;
 use meridian_txn::api::{Columns, Get, Got, Isolation, LockWait, Locking, RetryCause};
 
@@ -17,7 +17,7 @@ pub(super) async fn check_points(keys: &[Key], got: &[Got], searched: bool, cx: 
     if searched {
         return cx.check_not_moved(keys).await;
     }
-    if !cx.state.several_reads || controls::off(Control::StatementSnapshot) {
+    if !cx.state.several_reads || Control::StatementSnapshot.is_off() {
         return Ok(());
     }
     // The statement's other reads do not see a row that was inserted after the snapshot.

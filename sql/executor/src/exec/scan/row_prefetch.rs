@@ -1,4 +1,4 @@
-//! Lets another region send rows along with the index entries that refer to them, which saves the second trip (`KvTxn::prefetch_rows`).
+//! Lets another region send rows along with the index entries that refer to them, which saves the second trip (`Txn::prefetch_rows`).
 
 use bytes::Bytes;
 use meridian_storage::Key;
@@ -21,7 +21,7 @@ struct Mapping {
 }
 
 /// Starts prefetching, if a scan without locks fetches rows, and the `keys` that it reads next lead to another region.
-/// If it returns `true`, the caller ends that with `KvTxn::prefetch_rows(None)`.
+/// If it returns `true`, the caller ends that with `Txn::prefetch_rows(None)`.
 pub(in crate::exec) fn begin<'k>(access: &Access, keys: impl IntoIterator<Item = &'k Key>, cx: &mut ExecContext<'_>) -> bool {
     let Some((primary, _)) = &access.primary else { return false };
     if !crate::exec::fk::regional::has_regions(cx) || !keys.into_iter().any(|key| cx.txn.is_in_other_region(key)) {

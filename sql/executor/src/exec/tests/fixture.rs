@@ -5,8 +5,8 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use meridian_clock::{Clock, Entropy, Rng, SimulatedClock, TaskGroup};
 use meridian_storage::memory::MemoryEngine;
-use meridian_txn::api::{Isolation, Kv, KvTxn, TxnOptions};
-use meridian_txn::solo;
+use meridian_txn::api::{Isolation, TxnOptions};
+use meridian_txn::{Kv, Txn, solo};
 
 use crate::catalog::descriptor::*;
 use crate::catalog::objects::Objects;
@@ -25,7 +25,7 @@ pub const INT4: DataType = DataType::INT4;
 pub const TEXT: DataType = DataType::TEXT;
 
 pub struct Fixture {
-    pub kv: Arc<dyn Kv>,
+    pub kv: Arc<Kv>,
     pub catalog: Arc<CatalogSnapshot>,
     pub budget: usize,
 }
@@ -188,7 +188,7 @@ fn catalog() -> Arc<CatalogSnapshot> {
     Arc::new(CatalogSnapshot { version: 1, relations, ..CatalogSnapshot::default() })
 }
 
-fn store(config: meridian_txn::Config) -> Arc<dyn Kv> {
+fn store(config: meridian_txn::Config) -> Arc<Kv> {
     let physical = Arc::new(SimulatedClock::new(tokio::time::Instant::now(), 1_750_000_000_000_000_000));
     let clock = Clock::new(physical).expect("a simulated clock starts");
     let (kv, _) = solo::start_with_host(Arc::new(MemoryEngine::new()), clock, &Entropy::seeded(7), TaskGroup::new(), config);
@@ -212,7 +212,7 @@ impl Fixture {
     }
 
     /// Runs a plan in a transaction that stays open.
-    pub async fn run_in(&self, txn: &mut dyn KvTxn, autocommit: bool, plan: Plan) -> Result<(Vec<Vec<Datum>>, u64)> {
+    pub async fn run_in(&self, txn: &mut Txn, autocommit: bool, plan: Plan) -> Result<(Vec<Vec<Datum>>, u64)> {
         self.execute(txn, autocommit, open(&Arc::new(plan))).await
     }
 
@@ -226,7 +226,7 @@ impl Fixture {
         Ok(self.execute(&mut *txn, true, execution).await?.0)
     }
 
-    async fn execute(&self, txn: &mut dyn KvTxn, autocommit: bool, mut execution: Execution) -> Result<(Vec<Vec<Datum>>, u64)> {
+    async fn execute(&self, txn: &mut Txn, autocommit: bool, mut execution: Execution) -> Result<(Vec<Vec<Datum>>, u64)> {
         let mut rng: Rng = Entropy::seeded(1).rng();
         let (mut functions, mut sequences, mut deferred) = (Nothing, Sequences::default(), DeferredChecks::default());
         txn.begin_statement();

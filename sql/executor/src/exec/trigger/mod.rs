@@ -98,7 +98,6 @@ impl std::fmt::Debug for TransactionTriggers {
 
 impl TransactionTriggers {
     /// The definition that the present trigger call must run, also if it has been replaced: the rows lack large values that this one ignores.
-    #[doc(hidden)]
     pub fn take_pinned_function(&mut self) -> Option<Arc<Routine>> {
         self.pinned_function.take()
     }

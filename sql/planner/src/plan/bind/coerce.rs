@@ -63,7 +63,7 @@ impl Binder<'_> {
         if let (Some(ty), &Expr::Param { index, .. }) = (self.inferred_type(&expr), &expr)
             && to != DataType::UNKNOWN
         {
-            // PostgreSQL refuses a second type, and earlier releases converted the value.
+            // PostgreSQL refuses a second type. The first binding converts the value (`parameters`).
             let is_refused = self.options.parameter_order && ty != to;
             let value = if is_refused { None } else { self.try_coerce(Expr::Param { index, ty }, to, typmod, context, span)? };
             return value.map(Some).ok_or_else(|| self.at(span, super::parameters::inconsistent_types(index, ty, to)));

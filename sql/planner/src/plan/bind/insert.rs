@@ -403,7 +403,7 @@ impl Binder<'_> {
         let target = self.entry_as_named(named, &target)?;
         self.add_system_columns(&target, relation, &existing, RowVersion::Matched);
         let excluded = RelEntry { name: "excluded".into(), cols: proposed.cols.clone(), ..target.clone() };
-        // PostgreSQL refuses an unqualified column as ambiguous. Programs written against earlier releases mean the target by it.
+        // PostgreSQL refuses an unqualified column as ambiguous. Here it means the target, as `compatibility.md` says.
         let star = target.cols.clone();
         self.scopes.push(Scope {
             entries: vec![target.clone(), excluded],

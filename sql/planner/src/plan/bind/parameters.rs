@@ -2,7 +2,7 @@
 //!
 //! The first use of a parameter that needs a type decides it, so the order in which clauses are bound matters for a parameter that is
 //! used twice: in `SELECT n / $1 … WHERE price > $1` it is an integer. Such a statement is bound a second time, in PostgreSQL's order.
-//! If it is invalid in that order, the first binding stays, because earlier releases ran it.
+//! If it is invalid in that order, the first binding stays: `compatibility.md` lists that leniency.
 
 use super::Binder;
 use crate::error::{Result, SqlError, SqlState};

@@ -8,7 +8,7 @@
 
 use std::sync::Arc;
 
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use sqlparser::tokenizer::Span;
 
 use super::Binder;
@@ -219,7 +219,7 @@ impl Binder<'_> {
         row.key.iter().chain(&row.others).for_each(|id| self.asked.read(*id));
         self.has_ctid = true;
         let checksum = call_expr(&ROW_CHECKSUM, row.others.iter().map(|id| self.column_expr(*id)).collect(), DataType::INT8);
-        let has_checksum = !row.others.is_empty() && !controls::off(Control::CtidChecksum);
+        let has_checksum = !row.others.is_empty() && !Control::CtidChecksum.is_off();
         let parts = row.key.iter().map(|id| self.column_expr(*id)).chain(has_checksum.then_some(checksum));
         call_expr(&CTID, parts.collect(), DataType::TID)
     }

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use meridian_clock::controls::Mechanism;
+use meridian_clock::controls::Control;
 use meridian_storage::{Key, Span};
 use meridian_txn::api::{Columns, Get, LockStrength, LockWait, Locking};
 
@@ -24,7 +24,7 @@ impl Session {
     pub(super) async fn index_contended_rows(&mut self, table: Oid, index: u32, rows: &[Key]) -> Result<()> {
         let mut pending: Vec<&[Key]> = rows.chunks(ROWS_MAX).rev().collect();
         while let Some(rows) = pending.pop() {
-            if Mechanism::IndexBuildYields.is_off() {
+            if Control::IndexBuildYields.is_off() {
                 self.in_own_transaction(&Step::Chunk { table, index, chunk: Chunk::Rows(rows.to_vec()) }).await?;
                 continue;
             }

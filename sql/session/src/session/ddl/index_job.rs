@@ -8,7 +8,7 @@ use std::sync::Arc;
 use futures::FutureExt;
 use meridian_sql_jobs::{Command, ForegroundRun, JobId, JobKind, JobSpec, Outcome, Run, State, decode, encode};
 use meridian_storage::Key;
-use meridian_txn::api::ObjectLocks;
+use meridian_txn::ObjectLocks;
 use serde::{Deserialize, Serialize};
 
 use super::online_index::Build;

@@ -12,7 +12,8 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use meridian_sql_jobs::{JobId, JobKind, Run};
 use meridian_storage::{Key, Version};
-use meridian_txn::api::{LockMode, ObjectLocks, Queueing, SessionId};
+use meridian_txn::ObjectLocks;
+use meridian_txn::api::{LockMode, Queueing, SessionId};
 
 use super::index_job::FillReporter;
 use super::{Change, Job, Step};

@@ -7,7 +7,8 @@ use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use meridian_txn::api::{CallFailure, Kv, NodeId};
+use meridian_txn::Kv;
+use meridian_txn::api::{CallFailure, NodeId};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::message::{BYTES_MAX, Call, CallId, Notices, Outcome, Request, Signal};
@@ -27,7 +28,7 @@ const LOST_AFTER: Duration = Duration::from_secs(5);
 type Answer = std::result::Result<Option<Outcome>, CallFailure>;
 
 struct Poller<'a> {
-    kv: &'a dyn Kv,
+    kv: &'a Kv,
     node: NodeId,
     id: CallId,
     cancel: &'a CancelToken,

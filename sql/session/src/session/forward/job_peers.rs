@@ -2,11 +2,12 @@
 
 use async_trait::async_trait;
 use meridian_sql_jobs::{Assignment, JobId, Peers};
-use meridian_txn::api::{Kv, NodeId};
+use meridian_txn::Kv;
+use meridian_txn::api::NodeId;
 
 use super::message::Request;
 
-pub(in crate::session) struct JobPeers<'a>(pub &'a dyn Kv);
+pub(in crate::session) struct JobPeers<'a>(pub &'a Kv);
 
 #[async_trait]
 impl Peers for JobPeers<'_> {

@@ -28,7 +28,7 @@ mod running;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_txn::api::{CallFailure, FORWARDED_CALLS, NodeId};
 
 pub use self::backups::Backups;
@@ -163,7 +163,7 @@ impl Session {
             }
             Ok(None) => self.db.pauses.pause(routine),
             Err(CallFailure::NotDelivered) => {}
-            Err(_) if !probe.may_write || controls::off(Control::ForwardOnce) => {}
+            Err(_) if !probe.may_write || Control::ForwardOnce.is_off() => {}
             Err(_) => return Err(lost_answer(node)),
         }
         self.cancel.check()?;

@@ -11,7 +11,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use meridian_clock::heavy;
-use meridian_txn::api::{CallHandler, KvTxn, NodeId};
+use meridian_txn::Txn;
+use meridian_txn::api::{CallHandler, NodeId};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
@@ -88,7 +89,7 @@ impl ProxyCall {
     }
 
     /// The last moment at which the call can be declined (D1).
-    pub fn begin_commit(&self, txn: &dyn KvTxn, notifies: bool) -> Result<()> {
+    pub fn begin_commit(&self, txn: &Txn, notifies: bool) -> Result<()> {
         if self.is_declined() || !self.may_write && (txn.has_writes() || notifies) {
             return Err(self.decline());
         }

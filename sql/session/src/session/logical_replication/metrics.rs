@@ -16,7 +16,6 @@ use crate::session::background::now_micros;
 
 /// The state of logical replication, as one node sees it.
 #[derive(Clone, Copy, Debug, Default)]
-#[non_exhaustive]
 pub struct ReplicationMetrics {
     /// The slots of the cluster.
     pub slots: u64,

@@ -19,7 +19,8 @@ use std::time::Duration;
 use meridian_clock::{TaskGroup, Timestamp};
 pub use meridian_sql_ddl::connection_string::without_password;
 use meridian_sql_jobs::JobKind;
-use meridian_txn::api::{Kv, KvError, KvTxn, LockMode, LockWait, ObjectLock, ObjectLocks, Queueing, SessionId, TxnOptions};
+use meridian_txn::api::{KvError, LockMode, LockWait, ObjectLock, Queueing, SessionId, TxnOptions};
+use meridian_txn::{Kv, ObjectLocks, Txn};
 
 pub use self::inbound::{Connector, Publisher, SUBSCRIPTIONS_MAX, TextRow};
 pub(super) use self::inbound::{run_subscription, subscription_fields, subscription_jobs, subscription_status};
@@ -63,12 +64,12 @@ async fn maintain(database: Arc<Database>) {
 }
 
 /// A read-only transaction; in the past if `at` is given. While it is open, the versions that it reads are kept.
-fn reader(kv: &dyn Kv, at: Option<Timestamp>) -> Box<dyn KvTxn> {
+fn reader(kv: &Kv, at: Option<Timestamp>) -> Box<Txn> {
     kv.begin(TxnOptions { read_only: true, as_of: at, ..TxnOptions::default() })
 }
 
 /// Locks a slot or a subscription until the value is dropped. `None`: another session has it.
-async fn claim(kv: &dyn Kv, object: Vec<u8>, pid: i32, wait: LockWait) -> Result<Option<ObjectLocks>> {
+async fn claim(kv: &Kv, object: Vec<u8>, pid: i32, wait: LockWait) -> Result<Option<ObjectLocks>> {
     let mut locks = kv.object_locks(SessionId(pid));
     match locks.acquire(&[ObjectLock { object: object.into(), mode: LockMode::Exclusive }], wait, Queueing::Fair).await {
         Ok(_) => Ok(Some(locks)),
@@ -78,6 +79,6 @@ async fn claim(kv: &dyn Kv, object: Vec<u8>, pid: i32, wait: LockWait) -> Result
 }
 
 /// The claims in the cluster, each with its session.
-async fn claims(kv: &dyn Kv) -> std::collections::BTreeMap<Vec<u8>, i32> {
+async fn claims(kv: &Kv) -> std::collections::BTreeMap<Vec<u8>, i32> {
     kv.list_object_locks().await.into_iter().filter(|info| info.granted).map(|info| (info.lock.object.to_vec(), info.session.0)).collect()
 }

@@ -7,7 +7,6 @@ use crate::error::{Result, SqlError, SqlState};
 
 /// A value of a row.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[non_exhaustive]
 pub enum Value {
     /// NULL.
     Null,
@@ -21,7 +20,6 @@ pub enum Value {
 
 /// A column of a [`Relation`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Column {
     /// Whether it is part of the replica identity.
     pub is_key: bool,
@@ -35,7 +33,6 @@ pub struct Column {
 
 /// The shape of the rows that follow.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Relation {
     /// Its OID at the publisher.
     pub id: u32,
@@ -54,7 +51,6 @@ pub const FULL_IDENTITY: u8 = b'f';
 
 /// A row before its change.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct OldRow {
     /// Otherwise the columns outside of the key are NULL.
     pub is_whole: bool,
@@ -64,7 +60,6 @@ pub struct OldRow {
 
 /// A message of `pgoutput`. Times are microseconds since 2000-01-01 UTC. Relations are named by OID.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Message {
     /// The commit's LSN, its time, and the transaction's ID.
     Begin(Lsn, i64, u32),
@@ -90,7 +85,6 @@ pub enum Message {
 
 /// The contents of a CopyData message.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Frame {
     /// From the publisher: a message and its LSN.
     Data(Lsn, Message),

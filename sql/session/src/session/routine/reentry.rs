@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use meridian_clock::Rng;
-use meridian_txn::api::KvTxn;
+use meridian_txn::Txn;
 
 use crate::catalog::descriptor::Oid;
 use crate::catalog::snapshot::CatalogSnapshot;
@@ -25,7 +25,7 @@ use crate::types::Datum;
 
 /// The parts of a session that an execution borrows.
 pub(in crate::session) struct Parts {
-    kv: Box<dyn KvTxn>,
+    kv: Box<Txn>,
     sequences: Sequences,
     deferred: DeferredChecks,
     rng: Rng,
@@ -35,15 +35,10 @@ impl Parts {
     /// Moves them out, and leaves placeholders. [`Parts::swap`] moves them back.
     pub fn take(session: &mut Session) -> Option<Box<Parts>> {
         let (kv, env) = (&session.txn.as_ref()?.kv, &mut session.env);
-        let new = || {
-            Some(Parts {
-                kv: kv.placeholder()?,
-                sequences: Sequences::default(),
-                deferred: DeferredChecks::default(),
-                rng: env.rng.clone(),
-            })
-        };
-        let mut parts = env.routines.spare_parts.take().or_else(|| new().map(Box::new))?;
+        let mut parts = env.routines.spare_parts.take().unwrap_or_else(|| {
+            let (sequences, deferred) = Default::default();
+            Box::new(Parts { kv: kv.placeholder(), sequences, deferred, rng: env.rng.clone() })
+        });
         parts.swap(session);
         Some(parts)
     }
@@ -60,8 +55,7 @@ impl Parts {
 
 fn exchange(session: &mut Session, borrowed: &mut Borrowed<'_>) {
     let Some(txn) = &mut session.txn else { return };
-    // One of the two is the other's placeholder, so they are of one kind.
-    txn.kv.exchange(borrowed.txn);
+    std::mem::swap(&mut *txn.kv, borrowed.txn);
     std::mem::swap(&mut txn.deferred, borrowed.deferred);
     std::mem::swap(&mut session.env.sequences, borrowed.sequences);
     std::mem::swap(&mut session.env.rng, borrowed.rng);
@@ -140,7 +134,7 @@ impl ExecutorFunctions for Caller<'_> {
         self.session.env.functions.export_snapshot(at)
     }
 
-    async fn emit_message(&mut self, args: &[Datum], txn: &mut dyn meridian_txn::api::KvTxn) -> Result<Datum> {
+    async fn emit_message(&mut self, args: &[Datum], txn: &mut meridian_txn::Txn) -> Result<Datum> {
         self.session.env.functions.emit_message(args, txn).await
     }
 
@@ -152,7 +146,7 @@ impl ExecutorFunctions for Caller<'_> {
         self.session.env.functions.catalog_to_scan(current)
     }
 
-    fn object_locks(&mut self) -> Option<&mut meridian_txn::api::ObjectLocks> {
+    fn object_locks(&mut self) -> Option<&mut meridian_txn::ObjectLocks> {
         self.session.env.functions.object_locks()
     }
 

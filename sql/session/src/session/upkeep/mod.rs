@@ -25,8 +25,8 @@ use std::time::Duration;
 use meridian_clock::TaskGroup;
 use meridian_sql_jobs::JobKind;
 use meridian_storage::Span;
-use meridian_txn::api::{Kv, KvError};
-use meridian_txn::keep_border;
+use meridian_txn::api::KvError;
+use meridian_txn::{Kv, keep_border};
 use tokio::sync::Notify;
 
 use super::Database;
@@ -95,7 +95,7 @@ async fn follow_statistics(database: &Database, followed: &Notify) {
 
 /// The catalog has a range of its own: everybody reads it and hardly anybody writes, so it is to be placed, and one day read, unlike the tables beside it. A cluster
 /// begins without that border, whichever release began it.
-async fn give_a_range(kv: &dyn Kv) {
+async fn give_a_range(kv: &Kv) {
     loop {
         match separate(kv).await {
             Ok(true) => return,
@@ -107,7 +107,7 @@ async fn give_a_range(kv: &dyn Kv) {
 }
 
 /// Whether a range ends where the catalog does. The node with the lease makes it so.
-async fn separate(kv: &dyn Kv) -> Result<bool, KvError> {
+async fn separate(kv: &Kv) -> Result<bool, KvError> {
     let end = keys::catalog_end();
     keep_border(kv, &end).await?;
     let ranges = kv.ranges(Span::point(end.clone())).await?;

@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_sql_jobs::Run;
 
 use super::present_catalog;
@@ -122,7 +122,7 @@ async fn verify_or_rebuild(session: &mut Session, table: &RelationDescriptor, in
         found = session.simple_query(&format!("SELECT pg_catalog.bt_index_check({}::oid)", index.oid), &mut Discard).await;
         match &found {
             Ok(()) => return Ok(()),
-            Err(error) if disagrees(error) && !controls::off(Control::InvalidIndexes) => {
+            Err(error) if disagrees(error) && !Control::InvalidIndexes.is_off() => {
                 own::within(&session.env.types.clone(), pin!(session.invalidate_index(table.id, index.id))).await?
             }
             Err(_) => {}

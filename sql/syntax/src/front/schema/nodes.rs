@@ -45,6 +45,13 @@ pub enum Ddl {
     CreateView(Box<CreateView>),
     /// Operators, casts, text search configurations and dictionaries.
     UserObjects(Box<ObjectStatement>),
+    /// Publications and subscriptions.
+    Replication {
+        /// The command tag.
+        tag: &'static str,
+        /// What it does.
+        statement: Box<ReplicationStatement>,
+    },
     /// CREATE SEQUENCE.
     CreateSequence(Box<CreateSequence>),
     /// Functions, procedures and aggregates.

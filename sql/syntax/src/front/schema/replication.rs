@@ -1,24 +1,15 @@
 //! CREATE, ALTER and DROP of publications and subscriptions.
-//!
-//! A new variant would break programs that match on [`Ddl`]. So these statements travel as text in [`Ddl::UserObjects`], and
-//! [`ReplicationStatement::of`] parses them again.
 
-use sqlparser::ast::{Expr, Ident, ObjectName};
+use sqlparser::ast::{Expr, ObjectName};
 use sqlparser::tokenizer::Token;
 
-use super::absent::{AbsentForm, AbsentKind};
 use super::parts::{cascade, name_list, parameters, parenthesised_expr, with_parameters};
-use super::user_objects::{ObjectAction, ObjectStatement};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{Ddl, Parameter};
 use crate::front::tokens::Reader;
-use crate::grammar::{Source, lexer};
-
-const KIND: AbsentKind = AbsentKind { words: "replication", noun: "publication or subscription", form: AbsentForm::Plain };
 
 /// A statement about logical replication.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub enum ReplicationStatement {
     /// CREATE or ALTER PUBLICATION. A new publication gets each change in turn.
     Publication {
@@ -37,7 +28,6 @@ pub enum ReplicationStatement {
 
 /// How a list changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum ListChange {
     /// `ADD`
     Add,
@@ -49,7 +39,6 @@ pub enum ListChange {
 
 /// A part of CREATE or ALTER PUBLICATION.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub enum PublicationChange {
     /// `FOR ALL TABLES`
     AllTables,
@@ -65,7 +54,6 @@ pub enum PublicationChange {
 
 /// What a publication lists.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub enum PublicationMember {
     /// `TABLE [ONLY] name [(columns)]`
     Table {
@@ -84,7 +72,6 @@ pub enum PublicationMember {
 
 /// What a statement does to a subscription.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub enum SubscriptionChange {
     /// CREATE: the connection string, the publications, the options.
     Create(String, Vec<String>, Vec<Parameter>),
@@ -108,24 +95,9 @@ pub enum SubscriptionChange {
     Drop(bool),
 }
 
-impl ReplicationStatement {
-    /// The statement that a schema change carries, if it is about logical replication.
-    pub fn of(ddl: &Ddl) -> Result<Option<Self>> {
-        let Ddl::UserObjects(statement) = ddl else { return Ok(None) };
-        let (true, ObjectAction::Create(text, _)) = (statement.kind == KIND, &statement.action) else { return Ok(None) };
-        let source = Source::new(text.0.first().and_then(|part| part.as_ident()).map_or("", |ident| &ident.value));
-        let tokens = lexer::tokens(&source, &mut vec![])?;
-        Ok(read(&mut Reader::new(&source, &tokens))?.map(|(_, statement)| statement))
-    }
-}
-
 /// The statement that begins here, if it is about logical replication.
 pub(super) fn statement(r: &mut Reader<'_>) -> Result<Option<Ddl>> {
-    let tokens = r.rest();
-    let Some((tag, _)) = read(r)? else { return Ok(None) };
-    let text = r.source.text().get(r.source.byte_range(tokens)).unwrap_or_default();
-    let action = ObjectAction::Create(ObjectName::from(vec![Ident::new(text)]), vec![]);
-    Ok(Some(Ddl::UserObjects(Box::new(ObjectStatement { kind: KIND, tag, action }))))
+    Ok(read(r)?.map(|(tag, statement)| Ddl::Replication { tag, statement: Box::new(statement) }))
 }
 
 /// The command tag and the statement.

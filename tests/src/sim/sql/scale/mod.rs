@@ -14,7 +14,6 @@ use meridian_clock::Rng;
 use meridian_replication::addressing::address_key;
 use meridian_replication::api::{NodeId, RangeHost as _};
 use meridian_storage::Key;
-use meridian_txn::api::Kv as _;
 use tokio::time::{Instant, sleep, timeout};
 
 use self::clients::Clients;

@@ -90,17 +90,13 @@ pub const ALL: [(&str, Constructor); 12] = [
 ];
 
 /// Scenarios that run only when they are asked for by name. A new entry of [`ALL`] would give the recorded seeds other scenarios.
-pub const ON_REQUEST: [(&str, Constructor); 6] = [
+pub const ON_REQUEST: &[(&str, Constructor)] = &[
     ("triggers", triggers::new),
     ("writing_ctes", writing_ctes::new),
     ("notifications", notifications::new),
     ("partition_references", partition_references::new),
     ("periods", periods::new),
     ("optimistic_locks", optimistic_locks::new),
-];
-
-/// More scenarios that run only by name. The length of [`ON_REQUEST`] is part of its released type.
-const MORE_ON_REQUEST: [(&str, Constructor); 16] = [
     ("regional_tenants", regional_tenants::new),
     ("regional_keys", regional_keys::new),
     ("regional_payments", regional_payments::new),
@@ -121,7 +117,7 @@ const MORE_ON_REQUEST: [(&str, Constructor); 16] = [
 
 /// Every scenario that can be asked for by name.
 pub(super) fn named() -> impl Iterator<Item = (&'static str, Constructor)> {
-    ALL.into_iter().chain(ON_REQUEST).chain(MORE_ON_REQUEST)
+    ALL.into_iter().chain(ON_REQUEST.iter().copied())
 }
 
 /// The scenarios of a seed: consecutive seeds take turns, and some get a second one, whose DDL and locks must not disturb the first.

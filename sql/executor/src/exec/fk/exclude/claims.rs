@@ -11,7 +11,7 @@
 //! A writer of many rows locks and writes the guard instead, which gives it the whole group. So does every writer until all nodes can list locks. Writers
 //! with claims hold the guard `FOR SHARE`, so the two ways exclude each other.
 
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_clock::thresholds::EXCLUSION_CLAIMS;
 use meridian_storage::{Key, Span};
 use meridian_txn::api::{Columns, Get, LOCK_CHECKS, LockStrength, LockWait, Locking};
@@ -99,7 +99,7 @@ impl Rule<'_> {
         for guard in guards {
             let Some(others) = cx.locked_by_others(Span::prefix(guard.clone())).await? else { return Ok(Others::TooMany) };
             // The guard itself is listed only if this transaction has lost its lock there, which its commit finds out.
-            for other in others.into_iter().filter(|other| other.len() > guard.len() && !controls::off(Control::ExclusionClaims)) {
+            for other in others.into_iter().filter(|other| other.len() > guard.len() && !Control::ExclusionClaims.is_off()) {
                 let values = self.claimed_values(&other[guard.len()..])?;
                 for claim in claims.iter().filter(|claim| claim.guard == *guard) {
                     if self.excludes(&claim.values, &values, cx)? {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use meridian_sql_ddl::RemoteWork;
 use meridian_sql_jobs::{Job, JobId, JobKind, Jobs, State};
-use meridian_txn::api::Kv;
+use meridian_txn::Kv;
 
 use super::super::{claims, reader};
 use super::lock_name;
@@ -36,7 +36,7 @@ pub(in crate::session) fn subscription_fields() -> Arc<[Field]> {
     ])
 }
 
-pub(in crate::session) async fn subscription_status(kv: &dyn Kv, jobs: &Jobs, subscription: Oid) -> Result<SubscriptionStatus> {
+pub(in crate::session) async fn subscription_status(kv: &Kv, jobs: &Jobs, subscription: Oid) -> Result<SubscriptionStatus> {
     let (mut txn, name, mut status) = (reader(kv, None), subscription.to_be_bytes(), SubscriptionStatus::default());
     status.position = state::read(&mut *txn, &name).await?;
     status.tables = state::read(&mut *txn, &name).await?.unwrap_or_default();

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_sql_jobs::{JobKind, JobSpec, Run, Schedule, decode, encode};
-use meridian_txn::api::{KvTxn, LockWait, ObjectLocks};
+use meridian_txn::api::LockWait;
+use meridian_txn::{ObjectLocks, Txn};
 use tokio::time::sleep;
 
 use super::super::{claim, reader};
@@ -27,9 +28,11 @@ const CLAIM_STAGGER: (Duration, u32) = (Duration::from_millis(100), 23);
 /// Characters of an error that are kept.
 const ERROR_CHARS_MAX: usize = 2000;
 
-const SETTINGS: [(&str, &str); 8] = [
+const SETTINGS: [(&str, &str); 9] = [
     ("session_replication_role", "replica"),
     ("search_path", "pg_catalog"),
+    // See `plan::bind::is_restoring`.
+    ("check_function_bodies", "off"),
     ("default_transaction_isolation", "read committed"),
     ("client_encoding", "UTF8"),
     ("DateStyle", "ISO"),
@@ -144,7 +147,7 @@ impl Worker {
     }
 
     /// Fails unless the position is still `expected`. It then stays so until the open transaction ends.
-    pub async fn lock_position(&self, txn: &mut dyn KvTxn, expected: Position) -> Result<()> {
+    pub async fn lock_position(&self, txn: &mut Txn, expected: Position) -> Result<()> {
         match state::lock::<Position>(txn, &self.subscription.id.to_be_bytes()).await? == Some(expected) {
             true => Ok(()),
             false => Err(SqlError::new(SqlState::SERIALIZATION_FAILURE, "the subscription was altered, or another node has taken it over")),
@@ -176,7 +179,7 @@ impl Worker {
     }
 
     async fn store_failure(&self, error: Option<String>) -> Result<()> {
-        async fn write(txn: &mut dyn KvTxn, name: [u8; 4], error: Option<String>, is_copying: bool) -> Result<()> {
+        async fn write(txn: &mut Txn, name: [u8; 4], error: Option<String>, is_copying: bool) -> Result<()> {
             let mut failures: Failures = state::lock(txn, &name).await?.unwrap_or_default();
             *(if is_copying { &mut failures.copying } else { &mut failures.applying }) += i64::from(error.is_some());
             failures.present = error;

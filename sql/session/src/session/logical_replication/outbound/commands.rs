@@ -7,7 +7,8 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use meridian_clock::Timestamp;
 use meridian_sql_ddl::boolean_option;
-use meridian_txn::api::{KvTxn, LockWait, ObjectLocks};
+use meridian_txn::api::LockWait;
+use meridian_txn::{ObjectLocks, Txn};
 
 use super::super::pgoutput::Lsn;
 use super::super::{REPLICATION_PARAMETER, reader};
@@ -42,7 +43,7 @@ enum TemporarySlot {
     /// The lock of its row. The job of the change log removes a row that is not locked.
     Stored(Arc<ObjectLocks>),
     /// Before cluster version 10: an open transaction at its position.
-    Local(parking_lot::Mutex<Box<dyn KvTxn>>),
+    Local(parking_lot::Mutex<Box<Txn>>),
 }
 
 impl ReplicationConnection {

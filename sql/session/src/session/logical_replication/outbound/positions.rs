@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use meridian_clock::Timestamp;
-use meridian_txn::api::{Kv, KvError};
+use meridian_txn::Kv;
+use meridian_txn::api::KvError;
 
 use super::super::reader;
 use crate::catalog::replication::log::{self, Head, Transaction};
@@ -38,12 +39,12 @@ pub(super) fn explain(error: SqlError) -> SqlError {
 }
 
 /// The head of the change log, now or in the past. Its LSN is 0 before the log has begun.
-pub(super) async fn head(kv: &dyn Kv, at: Option<Timestamp>) -> Result<Head> {
+pub(super) async fn head(kv: &Kv, at: Option<Timestamp>) -> Result<Head> {
     Ok(state::read(&mut *reader(kv, at), &[]).await?.unwrap_or_default())
 }
 
 /// Visits the transactions of the pages that end above `position`, until `visit` returns `false`.
-async fn scan_log(kv: &dyn Kv, mut position: u64, mut visit: impl FnMut(&Transaction) -> bool) -> Result<()> {
+async fn scan_log(kv: &Kv, mut position: u64, mut visit: impl FnMut(&Transaction) -> bool) -> Result<()> {
     let mut txn = reader(kv, None);
     loop {
         let transactions = log::pages_after(&mut *txn, position, 0).await?.concat();
@@ -55,7 +56,7 @@ async fn scan_log(kv: &dyn Kv, mut position: u64, mut visit: impl FnMut(&Transac
 }
 
 /// The end of the last transaction whose position is at most `at`, or `least` if that is higher. The log must have reached `at`.
-pub(super) async fn lsn_at(kv: &dyn Kv, at: Timestamp, least: u64) -> Result<u64> {
+pub(super) async fn lsn_at(kv: &Kv, at: Timestamp, least: u64) -> Result<u64> {
     let mut lsn = least;
     let visit = |next: &Transaction| {
         let is_before = next.recorded.position <= at;
@@ -67,7 +68,7 @@ pub(super) async fn lsn_at(kv: &dyn Kv, at: Timestamp, least: u64) -> Result<u64
 }
 
 /// When the head had this LSN, or else the last lower one: a binary search in its versions.
-async fn time_of_head(kv: &dyn Kv, lsn: u64) -> Result<Timestamp> {
+async fn time_of_head(kv: &Kv, lsn: u64) -> Result<Timestamp> {
     let now = kv.now();
     let oldest = now.minus(kv.change_store().map(|store| store.retention()).unwrap_or_default());
     let (mut low, mut high, mut probe, mut found) = (oldest.as_raw(), now.as_raw() + 1, now.as_raw(), None);
@@ -85,7 +86,7 @@ async fn time_of_head(kv: &dyn Kv, lsn: u64) -> Result<Timestamp> {
 }
 
 /// The timestamps that stand for an LSN. The transactions above it have committed above the first, and those below it up to the second.
-pub(super) async fn times_of(kv: &dyn Kv, lsn: u64) -> Result<(Timestamp, Timestamp)> {
+pub(super) async fn times_of(kv: &Kv, lsn: u64) -> Result<(Timestamp, Timestamp)> {
     let slots = state::slots(&mut *reader(kv, None)).await?;
     if let Some(start) = slots.values().filter_map(|slot| slot.start).find(|start| start.lsn == lsn) {
         return Ok((start.snapshot, start.snapshot));

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use meridian_clock::Timestamp;
-use meridian_txn::api::{Kv, KvTxn};
+use meridian_txn::{Kv, Txn};
 
 use super::super::{claims, reader};
 use super::positions::{consumed_at, head, is_too_old};
@@ -24,7 +24,7 @@ pub(super) fn needs_versions_from(slot: &Slot) -> Option<Timestamp> {
 }
 
 /// The age of the oldest change that a slot had not confirmed at `read_at`. `None`: it is lost.
-async fn lag_of(kv: &dyn Kv, slot: &Slot, (log_head, read_at): (&Head, Timestamp)) -> Result<Option<Duration>> {
+async fn lag_of(kv: &Kv, slot: &Slot, (log_head, read_at): (&Head, Timestamp)) -> Result<Option<Duration>> {
     let oldest = match needs_versions_from(slot) {
         Some(at) => match head(kv, Some(at.min(read_at))).await {
             Err(error) if is_too_old(&error) => return Ok(None),
@@ -40,7 +40,7 @@ async fn lag_of(kv: &dyn Kv, slot: &Slot, (log_head, read_at): (&Head, Timestamp
 }
 
 /// The rows of `pg_replication_slots`.
-pub(in crate::session) async fn slot_statuses(kv: &dyn Kv, catalog: &CatalogSnapshot) -> Result<Vec<SlotStatus>> {
+pub(in crate::session) async fn slot_statuses(kv: &Kv, catalog: &CatalogSnapshot) -> Result<Vec<SlotStatus>> {
     let (now, limit) = (kv.now(), super::retention::slot_bytes_max(catalog));
     let mut slots = state::slots(&mut *reader(kv, Some(now))).await?;
     slots.retain(|name, _| !is_temporary(name));
@@ -65,7 +65,7 @@ pub(in crate::session) async fn slot_statuses(kv: &dyn Kv, catalog: &CatalogSnap
 
 /// Keeps a transaction open for each slot that needs versions, which holds back garbage collection up to `--snapshot-age-max`. Every node does, so any
 /// can serve the slot.
-pub(in crate::session::logical_replication) async fn protect_slots(database: &Database, held: &mut Vec<Box<dyn KvTxn>>) -> Result<()> {
+pub(in crate::session::logical_replication) async fn protect_slots(database: &Database, held: &mut Vec<Box<Txn>>) -> Result<()> {
     let (kv, catalog) = (&*database.kv, database.catalog.latest());
     let read_at = kv.follower_read_timestamp();
     let mut slots = state::slots(&mut *reader(kv, Some(read_at))).await?;

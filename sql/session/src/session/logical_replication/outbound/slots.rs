@@ -5,7 +5,8 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use meridian_clock::Timestamp;
 pub(super) use meridian_sql_ddl::subscription_options::check_slot_name;
-use meridian_txn::api::{KvError, KvTxn, LockCover, LockWait, ObjectLocks};
+use meridian_txn::api::{KvError, LockCover, LockWait};
+use meridian_txn::{ObjectLocks, Txn};
 
 use super::super::{claim, claims, reader};
 use super::change_log;
@@ -123,7 +124,7 @@ pub(super) async fn create(
 }
 
 /// A temporary slot replaces the one that an earlier session with its process id has left.
-async fn insert(txn: &mut dyn KvTxn, name: String, slot: Slot) -> Result<()> {
+async fn insert(txn: &mut Txn, name: String, slot: Slot) -> Result<()> {
     let mut all = if is_temporary(&name) { Default::default() } else { state::slots(txn).await? };
     all.retain(|name, _| !is_temporary(name));
     match all.contains_key(&name) {
@@ -140,7 +141,7 @@ pub(super) async fn remove(database: &Database, name: &str, pid: i32, wait: Lock
 
 pub(super) async fn remove_locked(database: &Database, name: &str, lock: &ObjectLocks) -> Result<()> {
     let cover = confirm_lock(lock).await?;
-    let remove = |txn: &mut dyn KvTxn| {
+    let remove = |txn: &mut Txn| {
         cover.iter().try_for_each(|cover| txn.cover(cover.clone()))?;
         state::write::<Slot>(txn, name.as_bytes(), None)
     };
@@ -148,7 +149,7 @@ pub(super) async fn remove_locked(database: &Database, name: &str, lock: &Object
 }
 
 /// Removes the slots of a database, in the transaction that drops it. No consumer is connected to it any more.
-pub(in crate::session) async fn remove_slots_of(database: Oid, txn: &mut dyn KvTxn) -> Result<()> {
+pub(in crate::session) async fn remove_slots_of(database: Oid, txn: &mut Txn) -> Result<()> {
     let slots = state::slots(txn).await?;
     slots.iter().filter(|(_, slot)| slot.database == database).try_for_each(|(name, _)| state::write::<Slot>(txn, name.as_bytes(), None))
 }
@@ -214,7 +215,7 @@ pub(super) async fn edit_locked(
     lock: &ObjectLocks,
     change: impl Fn(&mut Slot) + Copy + Send + Sync + 'static,
 ) -> Result<Slot> {
-    async fn write(txn: &mut dyn KvTxn, name: String, cover: Option<LockCover>, change: impl Fn(&mut Slot)) -> Result<Slot> {
+    async fn write(txn: &mut Txn, name: String, cover: Option<LockCover>, change: impl Fn(&mut Slot)) -> Result<Slot> {
         let mut slot: Slot = state::lock(txn, name.as_bytes()).await?.ok_or_else(|| missing(&name))?;
         change(&mut slot);
         cover.into_iter().try_for_each(|cover| txn.cover(cover))?;
@@ -226,7 +227,7 @@ pub(super) async fn edit_locked(
 
 /// The cluster's identifier. The first caller draws it.
 pub(super) async fn system_identifier(database: &Database) -> Result<SystemIdentifier> {
-    async fn read_or_write(txn: &mut dyn KvTxn) -> Result<SystemIdentifier> {
+    async fn read_or_write(txn: &mut Txn) -> Result<SystemIdentifier> {
         if let Some(known) = state::read(txn, &[]).await? {
             return Ok(known);
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt;
-use meridian_txn::api::ObjectLocks;
+use meridian_txn::ObjectLocks;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 

@@ -19,7 +19,6 @@ const SPARSE_DIMENSIONS_MAX: usize = 1_000_000_000;
 
 /// Which of the three types.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum VectorKind {
     /// `vector`
     Single,

@@ -8,7 +8,8 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use meridian_clock::Timestamp;
 use meridian_storage::Version;
-use meridian_txn::api::{ChangeStore, KvTxn, LockMode, LockWait, ObjectLock, Queueing, RecordedCommit, SessionId};
+use meridian_txn::Txn;
+use meridian_txn::api::{ChangeStore, LockMode, LockWait, ObjectLock, Queueing, RecordedCommit, SessionId};
 
 use super::super::positions::{consumed_at, head, lsn_at, position_after, times_of};
 use super::format::{self, Label};
@@ -88,7 +89,7 @@ async fn with_ids(database: &Database, commits: Vec<RecordedCommit>) -> Result<V
 }
 
 /// `needs_lsn`: the head gets a new LSN even without a transaction, so that this LSN stands for a time.
-async fn append(txn: &mut dyn KvTxn, mut transactions: Vec<Transaction>, until: Timestamp, needs_lsn: bool) -> Result<Head> {
+async fn append(txn: &mut Txn, mut transactions: Vec<Transaction>, until: Timestamp, needs_lsn: bool) -> Result<Head> {
     let before: Head = state::lock(txn, &[]).await?.unwrap_or_default();
     let mut head = before;
     if head.lsn == 0 {
@@ -180,7 +181,7 @@ pub(in super::super) async fn trim(database: &Database, consumed: u64) -> Result
     }
 }
 
-async fn remove_pages(txn: &mut dyn KvTxn, bounds: Vec<(u64, u64)>) -> Result<()> {
+async fn remove_pages(txn: &mut Txn, bounds: Vec<(u64, u64)>) -> Result<()> {
     let mut head: Head = state::lock(txn, &[]).await?.unwrap_or_default();
     for page in bounds {
         state::write::<Page>(txn, &page.1.to_be_bytes(), None)?;

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use bytes::Bytes;
-use meridian_txn::api::{KvTxn, LockMode, LockWait, Queueing};
+use meridian_txn::Txn;
+use meridian_txn::api::{LockMode, LockWait, Queueing};
 
 use super::format::{self, Change, Label};
 use super::recorder::levels_within;
@@ -19,12 +20,12 @@ use crate::session::{Database, Session};
 use crate::types::Datum;
 
 /// Appends a record that is about no row.
-fn record(txn: &mut dyn KvTxn, database: Oid, header: &Bytes, change: &Change) -> Result<()> {
+fn record(txn: &mut Txn, database: Oid, header: &Bytes, change: &Change) -> Result<()> {
     Ok(txn.record_change(&key_of_attempt(database, txn.attempt()), None, header, &format::encode(change)?)?)
 }
 
 /// Gives the commit its label, and a write to anchor its entry.
-fn seal(txn: &mut dyn KvTxn, label: Label) -> Result<()> {
+fn seal(txn: &mut Txn, label: Label) -> Result<()> {
     txn.label_changes(format::encode(&label)?);
     if txn.has_writes() { Ok(()) } else { Ok(txn.delete(key_of_attempt(label.0, txn.attempt()))?) }
 }
@@ -52,7 +53,7 @@ pub(in crate::session) async fn emit_message(
     database: &Database,
     of: Oid,
     args: &[Datum],
-    txn: &mut dyn KvTxn,
+    txn: &mut Txn,
     sent: &mut SentMessages,
 ) -> Result<u64> {
     let (is_transactional, prefix, content) = match args {
@@ -67,7 +68,7 @@ pub(in crate::session) async fn emit_message(
     let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one((prefix.as_bytes(), content));
     // Before the log has begun, no slot can get the message.
     if !is_transactional && !sent.reuse(hash) && has_begun(database).await? {
-        let write = |own: &mut dyn KvTxn| record(own, of, &Bytes::new(), &message).and_then(|()| seal(own, (of, Some(0))));
+        let write = |own: &mut Txn| record(own, of, &Bytes::new(), &message).and_then(|()| seal(own, (of, Some(0))));
         database.catalog.internal(|own| Box::pin(std::future::ready(write(own)))).await?;
         sent.hashes.push(hash);
         sent.reuse(hash);

@@ -9,7 +9,8 @@ use futures::future::try_join_all;
 use meridian_clock::Timestamp;
 use meridian_storage::Span;
 use meridian_storage::mvcc::{Export, ExportPage, ExportedVersion, Selection, unpack_versions};
-use meridian_txn::api::{Columns, Get, Got, KvTxn};
+use meridian_txn::Txn;
+use meridian_txn::api::{Columns, Get, Got};
 
 use super::super::yield_to_keepalives;
 use super::operations::has_every_row_change;
@@ -144,12 +145,7 @@ impl<'s> Window<'s> {
 
     /// The versions of a key come newest first, so each one replaces the next. The last replaces what `before` reads.
     /// A row's markers come right after it, and no row's key is a prefix of another's.
-    async fn add_span(
-        &mut self,
-        mut page: ExportPage,
-        before: &mut dyn KvTxn,
-        place_of: &(dyn Fn(&[u8]) -> Option<usize> + Sync),
-    ) -> Result<()> {
+    async fn add_span(&mut self, mut page: ExportPage, before: &mut Txn, place_of: &(dyn Fn(&[u8]) -> Option<usize> + Sync)) -> Result<()> {
         let mut last: Option<RowVersion> = None;
         loop {
             let mut oldest = Vec::new();
@@ -179,7 +175,7 @@ impl<'s> Window<'s> {
     }
 
     /// Adds the first change of each row.
-    async fn add_oldest(&mut self, rows: &[RowVersion], before: &mut dyn KvTxn) -> Result<()> {
+    async fn add_oldest(&mut self, rows: &[RowVersion], before: &mut Txn) -> Result<()> {
         for chunk in rows.chunks(OLD_ROWS_AT_ONCE) {
             self.cancel.go_on().await?;
             let gets = chunk.iter().map(|row| Get { key: row.version.key.clone(), columns: Columns::All, lock: None }).collect();
