@@ -5,7 +5,7 @@
 
 use std::process::Command;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail};
 use meridian_tests::differential::servers::{DATABASE, Postgres, USER};
 use meridian_tests::pages::root;
 use meridian_tests::process::{LocalCluster, Scratch, port};
@@ -37,6 +37,25 @@ fn run_seeds(thresholds: &str, base_port: u16, variables: &[(&str, &str)]) -> Re
     let flags = ["--regions", "a,b,c", "--no-latency"];
     let cluster = LocalCluster::up_with_env(&scratch.path().join("cluster"), base_port, &flags, variables)?;
 
+    let failovers = || (1..=3).map(|node| cluster.metric(node, "meridian_leases_failovers_total ")).sum::<Option<u64>>();
+    let before = failovers().context("the nodes do not count their failovers")?;
+    let mut mismatches = compare(thresholds, &postgres, &cluster)?;
+    // A pause of the machine makes the nodes elect new leaseholders, which loses row locks by design. PostgreSQL has no such event.
+    if mismatches.as_ref().is_some_and(|text| text.contains("a row lock of this transaction was lost")) && failovers() > Some(before) {
+        mismatches = compare(thresholds, &postgres, &cluster)?;
+    }
+    let Some(mismatches) = mismatches else { return Ok(()) };
+    let logs: String = (1..=3).map(|node| cluster.log(node)).collect();
+    let warnings: Vec<&str> = logs.lines().filter(|line| line.contains("WARN") || line.contains("ERROR")).collect();
+    bail!(
+        "{mismatches}\n`scripts/verify row-locks --seeds SEED` prints a shrunk script\nfailovers: {before}, then {:?}\n{}",
+        failovers(),
+        warnings.join("\n")
+    )
+}
+
+/// Returns the generator's output if the servers differ.
+fn compare(thresholds: &str, postgres: &Postgres, cluster: &LocalCluster) -> Result<Option<String>> {
     let output = Command::new(PYTHON)
         .env("PYTHONPATH", root().join("tests"))
         .args(["-B", "-m", "row_locks", "--seeds", SEEDS, "--thresholds", thresholds, "--shrink-seconds", "0"])
@@ -46,11 +65,5 @@ fn run_seeds(thresholds: &str, base_port: u16, variables: &[(&str, &str)]) -> Re
         .args((1..=3).map(|node| cluster.url(node)))
         .output()
         .with_context(|| format!("starting {PYTHON}"))?;
-    ensure!(
-        output.status.success(),
-        "{}{}\n`scripts/verify row-locks --seeds SEED` prints a shrunk script",
-        String::from_utf8_lossy(&output.stdout),
-        String::from_utf8_lossy(&output.stderr)
-    );
-    Ok(())
+    Ok((!output.status.success()).then(|| String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()))
 }
