@@ -3,6 +3,9 @@
 //! The same code starts a node of a real cluster and one of the simulator's: everything that touches the outside world comes in
 //! through [`Foundation`]. Order matters: identity (restarted, founded, joined) → store → transactional layer → control plane (which
 //! keeps its state in ranges, through that layer) → SQL.
+//!
+//! **SQL and jobs run only at [`Version::OLDEST_SERVED`] or later**, so their code checks no older version. [`Node::start_sql`] waits for it. The layers
+//! below run at every version, because the cluster needs them to agree on the rise.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -15,12 +18,15 @@ use meridian_replication::registry::{Addresses, Entrance, FOUNDER, Identity, Reg
 use meridian_replication::store::{Store, StoreConfig};
 use meridian_replication::transport::Transport;
 use meridian_sql::session::Database;
+use meridian_storage::Version;
 use meridian_storage::engine::{Engine, StorageError};
 use meridian_storage::log_writer::{LogWriter, LogWriterMode};
-use meridian_txn::{Config as TxnConfig, Foundation as TxnFoundation, Kv, Leaseholders, Node as TxnNode, System};
+use meridian_txn::{Config as TxnConfig, Foundation as TxnFoundation, Kv, Leaseholders, System};
 
 /// How often the first range's descriptor is offered to gossip.
 const FIRST_RANGE_INTERVAL: Duration = Duration::from_millis(200);
+/// How often a node that waits for the cluster version looks at it.
+const VERSION_POLL: Duration = Duration::from_millis(10);
 /// Pause between two tries to write the first catalog.
 const BOOTSTRAP_RETRY: Duration = Duration::from_millis(300);
 
@@ -81,7 +87,7 @@ pub struct Node {
     /// The members of the cluster.
     pub registry: Arc<Registry>,
     /// The key-value store as it serves it.
-    pub kv: Arc<TxnNode>,
+    pub kv: Arc<Kv>,
     /// SQL as it serves it.
     pub database: Arc<Database>,
     queue: Arc<ReplicateQueue>,
@@ -92,7 +98,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// Starts a node. Waits until it has an identity: a new node without `found` until somebody says `init` or a member lets it join.
+    /// Starts the layers below SQL. Waits until it has an identity: a new node without `found` until somebody says `init` or a member lets it join.
     pub async fn start(on: Foundation) -> Result<Node, StartError> {
         let known = Store::ident(&*on.engine)?.map(|ident| Identity { node: ident.node, cluster: ident.cluster });
         let registry = Registry::new(
@@ -128,7 +134,7 @@ impl Node {
             leaseholders.clone(),
         )?;
         store.monitor_disk();
-        let kv = TxnNode::start(
+        let kv = Kv::start(
             &leaseholders,
             TxnFoundation {
                 host: store.clone(),
@@ -148,14 +154,22 @@ impl Node {
             ReplicateQueue::start(store.clone(), registry.clone(), identity.node, on.placement, &on.entropy.fork("placement"), &on.tasks);
         let database = Database::new(kv.clone(), on.entropy.fork("sql"), on.spill_dir);
         database.spill_beside(&on.engine);
-        // At every start: the first process may have ended before the catalog was written.
-        if identity.node == FOUNDER {
-            on.tasks.spawn(bootstrap_catalog(database.clone()));
-        }
-        meridian_sql::session::upkeep::start(&database, &on.tasks);
-        meridian_sql::session::logical_replication::start(&database, Arc::new(crate::changes::client::NetworkConnector), &on.tasks);
         let replication_factor = on.placement.policy.replication_factor;
         Ok(Node { identity, store, registry, kv, database, queue, replication_factor, tasks: on.tasks })
+    }
+
+    /// Waits until the cluster version allows SQL, and starts its background work. No session may be opened before this returns.
+    pub async fn start_sql(&self) {
+        while !self.registry.version().allows(Version::OLDEST_SERVED) {
+            tokio::time::sleep(VERSION_POLL).await;
+        }
+        let Node { database, tasks, .. } = self;
+        // At every start: the first process may have ended before the catalog was written.
+        if self.id() == FOUNDER {
+            tasks.spawn(bootstrap_catalog(database.clone()));
+        }
+        meridian_sql::session::upkeep::start(database, tasks);
+        meridian_sql::session::logical_replication::start(database, Arc::new(crate::changes::client::NetworkConnector), tasks);
     }
 
     /// This node.
@@ -179,7 +193,7 @@ impl Node {
     }
 
     /// Moves this node's leases to other live replicas before it leaves, as far as that works within `limit`.
-    pub async fn give_leases_away(&self, limit: Duration) {
+    pub(crate) async fn give_leases_away(&self, limit: Duration) {
         let moves = async {
             for descriptor in meridian_replication::api::RangeAdmin::leaseholder_ranges(&*self.store) {
                 let successor =

@@ -136,6 +136,7 @@ async fn start_node(spill_dir: &Path) -> Node {
         txn: Default::default(),
     };
     let node = Node::start(foundation).await.unwrap();
+    node.start_sql().await;
     while node.database.bootstrap().await.is_err() {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }

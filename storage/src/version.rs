@@ -1,10 +1,9 @@
 //! Which forms of bytes may be written: messages, log entries, catalog rows, scan programs, the store.
 //!
 //! ```text
-//!   OLDEST ────────────── active ────────────── NEWEST
-//!   the oldest release    what is written by    what this binary can read and write
-//!   that this binary      every node now
-//!   can live with
+//!   OLDEST ──────────── OLDEST_SERVED ──────────── active ──────────── NEWEST
+//!   the oldest stores   from here on, nodes        what every node     what this binary
+//!   that open           serve SQL and run jobs     writes now          can read and write
 //! ```
 //! A node reads every form from [`Version::OLDEST`] to [`Version::NEWEST`] and writes only those of the cluster's **active version**. The active
 //! version rises when every node of the cluster can read the next one, and never falls. Until it rises, each node can go back to the binary that it
@@ -34,8 +33,10 @@ use crate::rocks::identity;
 pub struct Version(pub u32);
 
 impl Version {
-    /// The oldest that this binary can live with: its nodes say nothing of versions but this number.
+    /// The oldest whose stores open.
     pub const OLDEST: Version = Version(6);
+    /// The oldest at which a node serves SQL and runs jobs. The binary of every peer must speak it, and a cluster below it rises to it at once.
+    pub const OLDEST_SERVED: Version = Version::LARGE_CLUSTERS;
     /// The first in which nodes negotiate.
     pub const NEGOTIATED: Version = Version(7);
     /// The first in which gateways hold leases and table locks.

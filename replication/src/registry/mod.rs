@@ -68,7 +68,7 @@ use table::Table;
 pub use upgrade::upgrade;
 
 /// Where, in `Space::Meta`, a store keeps what its node last knew of the cluster.
-pub const KNOWLEDGE_META_KEY: &[u8] = &[0x10];
+pub(crate) const KNOWLEDGE_META_KEY: &[u8] = &[0x10];
 /// The node that founds a cluster.
 pub const FOUNDER: NodeId = NodeId(1);
 /// Each call of the joining protocol may take this long.
@@ -332,7 +332,7 @@ impl Registry {
     }
 
     /// What this node holds, and the requests a second that it answers, for its next heartbeat.
-    pub fn set_load(&self, load: NodeLoad, requests: u64) {
+    pub(crate) fn set_load(&self, load: NodeLoad, requests: u64) {
         *self.own_load.lock() = (load, requests);
     }
 
@@ -344,7 +344,7 @@ impl Registry {
     }
 
     /// How the ranges of this cluster are placed. Once.
-    pub fn set_policy(&self, policy: Policy) {
+    pub(crate) fn set_policy(&self, policy: Policy) {
         let _ = self.policy.set(policy);
     }
 
@@ -515,7 +515,7 @@ impl Registry {
             let Some(mut own) = self.table.lock().record(us.node).cloned() else { return Err(RegistryError::Unknown(us.node)) };
             own.incarnation = own.incarnation.max(known.map_or(0, |record| record.incarnation + 1));
             let gc_ttl_ms = self.options.gc_ttl.map(|ttl| u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX));
-            let abilities = Abilities { newest: Some(Version::newest()).filter(|newest| *newest > Version::OLDEST), gc_ttl_ms, duty };
+            let abilities = Abilities { newest: Some(Version::newest()), gc_ttl_ms, duty };
             if kv.compare_and_set(node_key(us.node), stored, Some(own.to_stored(abilities))).await? {
                 return self.learn(Knowledge { records: vec![own], first_range: None });
             }

@@ -178,7 +178,7 @@ impl Overlay {
     }
 
     /// The other nodes to which a chain of links leads, with their statuses as far as those have arrived.
-    pub fn reachable(&self) -> BTreeMap<NodeId, Option<&Status>> {
+    pub(crate) fn reachable(&self) -> BTreeMap<NodeId, Option<&Status>> {
         let (mut found, mut next) = (BTreeMap::new(), vec![self.own.0]);
         while let Some(node) = next.pop() {
             if let std::collections::btree_map::Entry::Vacant(entry) = found.entry(node) {
@@ -191,7 +191,7 @@ impl Overlay {
     }
 
     /// The heartbeats to send now. `members`: all other nodes by id, and whether each is live.
-    pub fn heartbeats(&mut self, members: &[(NodeId, bool)], now: Instant) -> Vec<(NodeId, Changes)> {
+    pub(crate) fn heartbeats(&mut self, members: &[(NodeId, bool)], now: Instant) -> Vec<(NodeId, Changes)> {
         let (chosen, mut heartbeats) = (self.choose(members), Vec::new());
         for (node, _) in members {
             let neighbour = self.neighbours.get(node).filter(|neighbour| self.is_recent(neighbour.heard, now));
@@ -226,7 +226,7 @@ impl Overlay {
     }
 
     /// A heartbeat for `to` without statuses.
-    pub fn no_changes(&self, to: NodeId, reason: Reason) -> Changes {
+    pub(crate) fn no_changes(&self, to: NodeId, reason: Reason) -> Changes {
         let received = self.neighbours.get(&to).map_or((0, 0), |neighbour| (neighbour.process, neighbour.received));
         Changes { reason, process: self.own.1, since: 0, upto: 0, statuses: Vec::new(), received }
     }

@@ -64,7 +64,7 @@ pub(super) fn copysets_key() -> Key {
 }
 
 /// Where the active version is.
-pub fn version_key() -> Key {
+pub(crate) fn version_key() -> Key {
     cluster_key_of(b'v', &[])
 }
 

@@ -65,7 +65,14 @@ pub(super) async fn refreshes(registry: Weak<Registry>, options: RegistryOptions
             if registered {
                 registry.heed(registry.refresh().await);
             }
-            if registry.keeps_copysets() { options.refresh } else { registry.poll_period(options.refresh) }
+            if !registry.version().allows(Version::OLDEST_SERVED) {
+                // Clients wait for the rise.
+                options.retry
+            } else if registry.keeps_copysets() {
+                options.refresh
+            } else {
+                registry.poll_period(options.refresh)
+            }
         };
         let pause = jittered(if registered { period } else { options.retry }, &mut rng);
         tokio::select! {

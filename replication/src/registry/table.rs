@@ -79,7 +79,7 @@ impl Table {
         self.entries.get(&node)?.usage.clone()
     }
 
-    pub fn set_usage(&mut self, node: NodeId, usage: Option<StoreUsage>) {
+    pub(crate) fn set_usage(&mut self, node: NodeId, usage: Option<StoreUsage>) {
         if let Some(entry) = self.entries.get_mut(&node) {
             entry.usage = usage;
         }
@@ -91,12 +91,12 @@ impl Table {
     }
 
     /// Takes in what an operator wants of a node. `true` if it was news.
-    pub fn set_duty(&mut self, node: NodeId, duty: Duty) -> bool {
+    pub(crate) fn set_duty(&mut self, node: NodeId, duty: Duty) -> bool {
         self.entries.get_mut(&node).is_some_and(|entry| std::mem::replace(&mut entry.duty, duty) != duty)
     }
 
     /// Takes in a record if it is newer. `true` if it was. That a node was removed is never forgotten.
-    pub fn merge_record(&mut self, mut record: NodeRecord, now: Instant) -> bool {
+    pub(crate) fn merge_record(&mut self, mut record: NodeRecord, now: Instant) -> bool {
         let full = self.entries.len() >= NODES_MAX;
         match self.entries.get_mut(&record.id) {
             None if full => return false,
@@ -134,7 +134,7 @@ impl Table {
     }
 
     /// Takes in a descriptor of the first range if it is newer.
-    pub fn merge_first_range(&mut self, descriptor: &RangeDescriptor) -> bool {
+    pub(crate) fn merge_first_range(&mut self, descriptor: &RangeDescriptor) -> bool {
         let newer =
             descriptor.span.start.is_empty() && self.first_range.as_ref().is_none_or(|known| known.generation < descriptor.generation);
         if newer {
@@ -152,7 +152,7 @@ impl Table {
     }
 
     /// Takes in the nodes that the overlay leads to now.
-    pub fn set_reachable(&mut self, reachable: &BTreeMap<NodeId, Option<&Status>>, now: Instant) {
+    pub(crate) fn set_reachable(&mut self, reachable: &BTreeMap<NodeId, Option<&Status>>, now: Instant) {
         for (node, entry) in &mut self.entries {
             let found = reachable.get(node);
             entry.is_reachable = found.is_some();
@@ -187,7 +187,7 @@ impl Table {
     }
 
     /// All that can be passed on.
-    pub fn knowledge(&self) -> Knowledge {
+    pub(crate) fn knowledge(&self) -> Knowledge {
         Knowledge { records: self.records().cloned().collect(), first_range: self.first_range.as_deref().cloned() }
     }
 

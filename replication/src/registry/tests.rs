@@ -148,21 +148,21 @@ async fn the_version_rises_when_every_node_can_and_everybody_hears_of_it() {
     let identity = |node: u32| Some(Identity { node: NodeId(node), cluster: 5 });
     let mut nodes = Vec::new();
     for node in 0..3 {
-        nodes.push(world.start(node, 3, ActiveVersion::new(Version::OLDEST), identity(node as u32 + 1)).await.1);
+        nodes.push(world.start(node, 3, ActiveVersion::new(Version::OLDEST_SERVED), identity(node as u32 + 1)).await.1);
     }
     let (client, _tasks) = world.transport("client", ActiveVersion::new(Version::OLDEST));
     let ask = async |finish, without| upgrade(&*client, "node-1", finish, without).await.unwrap();
     tokio::time::sleep(Duration::from_secs(5)).await;
 
-    // Node 3 has gone back: the old binary writes its record without a word about versions.
+    // Node 3 has gone back.
     let going_back = |world: &World| {
         let mut kv = world.ranges.0.lock();
-        let (record, _) = NodeRecord::from_stored(&kv[&node_key(NodeId(3))]).unwrap();
-        kv.insert(node_key(NodeId(3)), encode(&record))
+        let (record, abilities) = NodeRecord::from_stored(&kv[&node_key(NodeId(3))]).unwrap();
+        kv.insert(node_key(NodeId(3)), record.to_stored(records::Abilities { newest: Some(Version::OLDEST_SERVED), ..abilities }))
     };
     let with_abilities = going_back(&world).unwrap();
     let status = ask(true, vec![]).await;
-    assert_eq!((status.active, status.next), (Version::OLDEST, Some(Version(Version::OLDEST.0 + 1))));
+    assert_eq!((status.active, status.next), (Version::OLDEST_SERVED, Some(Version(Version::OLDEST_SERVED.0 + 1))));
     assert!(status.held_back.len() == 1 && status.held_back[0].starts_with("n3 runs a binary"), "{status:?}");
 
     // It has come, but is down: nobody knows with what it returns.
@@ -170,7 +170,7 @@ async fn the_version_rises_when_every_node_can_and_everybody_hears_of_it() {
     world.network.crash(NodeId(3));
     tokio::time::sleep(Duration::from_secs(5)).await;
     let status = ask(true, vec![]).await;
-    assert!(status.active == Version::OLDEST && status.held_back[0].starts_with("n3 is down"), "{status:?}");
+    assert!(status.active == Version::OLDEST_SERVED && status.held_back[0].starts_with("n3 is down"), "{status:?}");
 
     // An operator knows that it never will.
     let status = ask(true, vec![NodeId(3)]).await;
@@ -186,8 +186,10 @@ async fn the_version_rises_by_itself_after_a_while() {
     let identity = |node: u32| Some(Identity { node: NodeId(node), cluster: 5 });
     let (_, one) = world.start(0, 2, ActiveVersion::new(Version::OLDEST), identity(1)).await;
     let (_, two) = world.start(1, 2, ActiveVersion::new(Version::OLDEST), identity(2)).await;
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    assert_eq!([one.version().get(), two.version().get()], [Version::OLDEST_SERVED; 2], "the first step does not wait");
     tokio::time::sleep(Duration::from_secs(3500)).await;
-    assert_eq!(one.version().get(), Version::OLDEST);
+    assert_eq!(one.version().get(), Version::OLDEST_SERVED);
     tokio::time::sleep(Duration::from_secs(200)).await;
     assert!(one.version().allows(Version::NEWEST) && two.version().allows(Version::NEWEST));
 }

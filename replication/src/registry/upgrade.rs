@@ -9,6 +9,9 @@
 //! The next version comes when every member that was not removed is live and speaks it, and has been and done so for `--finish-upgrade-after`. It comes
 //! at once when an operator says so (`meridian upgrade finish`). A node that is down holds it back, since nobody knows with which binary it returns.
 //!
+//! Below [`Version::OLDEST_SERVED`] nodes serve no SQL, so the cluster rises to that version without the wait. It still needs every member: a node that
+//! raised its store alone could not go back to its old binary, and its messages would raise its peers.
+//!
 //! **Why a node that has not heard of the rise is safe.** It writes the old forms, which everybody reads. It reads the new ones, since only a binary that
 //! speaks the version is a member. Two dangers are left: it could pass a new form on to somebody who cannot read it, or drop what is new when it writes a
 //! value back.
@@ -81,10 +84,19 @@ impl Registry {
         }
         self.settle_version().await?;
         let status = self.upgrade_status(members);
-        match status.next {
-            Some(next) if status.held_back.is_empty() && status.ready_secs >= status.rises_after_secs => self.rise(next).await,
-            _ => Ok(()),
+        let Some(next) = status.next.filter(|_| status.held_back.is_empty()) else { return Ok(()) };
+        if status.ready_secs >= status.rises_after_secs {
+            self.rise(next).await
+        } else if status.active < Version::OLDEST_SERVED {
+            self.rise(next.min(Version::OLDEST_SERVED)).await
+        } else {
+            Ok(())
         }
+    }
+
+    /// What keeps the cluster from its next version. It reads the members' records, and so needs a majority.
+    pub async fn upgrade_blockers(&self) -> Result<Vec<String>, RegistryError> {
+        Ok(self.upgrade_status(&self.members().await?).held_back)
     }
 
     /// Answers [`upgrade`].
@@ -129,14 +141,18 @@ impl Registry {
         let speaks = |abilities: &Abilities| abilities.newest.unwrap_or(Version::OLDEST);
         // As far as all can go, and one step at least.
         let all_speak = members.iter().map(|(_, abilities)| speaks(abilities)).min().unwrap_or(active);
-        let next = all_speak.max(Version(active.0 + 1)).min(Version::newest());
+        let next = all_speak.max(Version(active.0 + 1)).max(Version::OLDEST_SERVED).min(Version::newest());
         let mut held_back = Vec::new();
         for (record, abilities) in members.iter().filter(|_| next > active) {
             let (node, live) = (record.id, self.health(record.id) == Health::Live);
-            if speaks(abilities) < next {
+            let remove = format!("remove it (`meridian upgrade finish --without {}`)", node.0);
+            // Such a binary is refused, so its node looks down whether it runs or not.
+            if speaks(abilities) < Version::OLDEST_SERVED && !live {
+                held_back.push(format!("{node} has not started with the new binary; if it never will, {remove}"));
+            } else if speaks(abilities) < next {
                 held_back.push(format!("{node} runs a binary that speaks version {} and no newer one", speaks(abilities)));
             } else if !live {
-                held_back.push(format!("{node} is down, and may return with its old binary; if it never will, remove it (`meridian upgrade finish --without {}`)", node.0));
+                held_back.push(format!("{node} is down, and may return with its old binary; if it never will, {remove}"));
             }
         }
         let ttl = |member: &&Member| member.1.gc_ttl_ms;

@@ -13,7 +13,7 @@
 //!   console    the web console
 //!   clients    the SQL port
 //!   status     what the HTTP port tells
-//!   watchdogs  warnings about a lost majority and a wrong advertised address
+//!   watchdogs  warnings about a lost majority, a wrong advertised address and an old cluster version
 //!   greeting   what the person at the terminal is told
 //! ```
 
@@ -44,6 +44,7 @@ use meridian_clock::{Entropy, TaskGroup};
 use meridian_replication::api::Locality;
 use meridian_replication::registry::{Duty, Standing};
 use meridian_replication::store::Store;
+use meridian_replication::transport::grpc::GrpcTransport;
 use meridian_storage::log_writer::LogWriterMode;
 use parking_lot::Mutex;
 use tokio::net::TcpListener;
@@ -226,6 +227,17 @@ pub(crate) async fn run(options: ServeOptions) -> Result<()> {
         () = ends.asked() => return Ok(()),
         node = Node::start(foundation) => Arc::new(node?),
     };
+    tokio::select! {
+        biased;
+        () = node.start_sql() => {}
+        end = until_told(&node, &tasks, &mut ends, false) => {
+            end?;
+            shut_down(&node, &transport).await;
+            return Ok(());
+        }
+        () = watchdogs::report_old_version(&node, &status.not_ready) => {}
+    }
+    *status.not_ready.lock() = Some("starting".into());
     tasks.spawn(cache_balance::run(block_cache, node.kv.clone(), status.memory.cache));
     node.database.show_door(security.door.clone());
     if let Some(audit) = &security.audit {
@@ -265,14 +277,18 @@ pub(crate) async fn run(options: ServeOptions) -> Result<()> {
         tracing::info!("drained: no client and no lease is left, and the replicas go on until the node is stopped");
         until_told(&node, &tasks, &mut ends, false).await?;
     }
+    shut_down(&node, &transport).await;
+    stop.send_replace(true);
+    let _ = tokio::time::timeout(Duration::from_secs(1), web_server).await;
+    Ok(())
+}
+
+async fn shut_down(node: &Node, transport: &GrpcTransport) {
     if let Err(error) = node.store.flush().await {
         tracing::warn!(%error, "the last flush failed; the log has everything");
     }
     transport.shutdown().await;
-    tasks.shutdown().await;
-    stop.send_replace(true);
-    let _ = tokio::time::timeout(Duration::from_secs(1), web_server).await;
-    Ok(())
+    node.tasks.shutdown().await;
 }
 
 /// What a node that serves is told to do in the end.

@@ -1,4 +1,5 @@
-//! Background checks that log what an operator must know: a lost majority, and an advertised address that other nodes cannot reach.
+//! Background checks that log what an operator must know: a lost majority, an advertised address that other nodes cannot reach, and a
+//! cluster version that is too old for SQL.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -7,7 +8,9 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use meridian_replication::api::{NodeId, RangeDescriptor, RangeHost as _};
 use meridian_replication::registry::Health;
-use tokio::time::{Instant, sleep};
+use meridian_storage::Version;
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::node::Node;
 
@@ -84,6 +87,30 @@ async fn watch_advertised_address(node: Arc<Node>) {
             None if problem.clear() => tracing::info!("the advertised address shows no problem any more"),
             _ => {}
         }
+    }
+}
+
+/// Tells the log and the readiness check why the node serves no SQL yet. Never returns. A node that joins learns its cluster's version before the first
+/// report.
+pub(super) async fn report_old_version(node: &Node, not_ready: &Mutex<Option<String>>) {
+    let mut problem = Problem::default();
+    loop {
+        sleep(CHECK_INTERVAL / 2).await;
+        let blockers = match timeout(CHECK_INTERVAL / 2, node.registry.upgrade_blockers()).await {
+            Ok(Ok(blockers)) => blockers,
+            _ => lost_majority(node).into_iter().collect(),
+        };
+        let summary = format!(
+            "the cluster is at version {}, and SQL needs version {}, which comes as soon as all nodes run this release: start them all with it, or go \
+             back to the old binary and upgrade them one by one to release 1b254b77 first",
+            node.registry.version().get(),
+            Version::OLDEST_SERVED
+        );
+        let why = [vec![summary], blockers].concat().join("; ");
+        if problem.record() {
+            tracing::warn!("{why}");
+        }
+        *not_ready.lock() = Some(why);
     }
 }
 

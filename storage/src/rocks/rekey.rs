@@ -40,7 +40,7 @@ pub(super) fn begin_encryption(dir: &Path, state: identity::State) -> Result<()>
     let version = identity::version(dir)?;
     if state == identity::State::Ready && version < Version::ENCRYPTED_STORES {
         return Err(StorageError::Format(format!(
-            "{} is at cluster version {version}, and encrypting an existing store needs version {}: finish the upgrade without the key first",
+            "{} is at cluster version {version}, and encrypting an existing store needs version {}: start all nodes once without the key",
             dir.display(),
             Version::ENCRYPTED_STORES
         )));

@@ -14,8 +14,8 @@
 //! | `meridian-region-bin` | both | its region (for injected latency) |
 //! | `meridian-gc-ttl-ms` | both | `--gc-ttl`, in milliseconds |
 //!
-//! Binaries that know no versions say `6` and nothing of what they speak, skip the keys that they do not know, and refuse every other version. So nodes
-//! say 6 as long as their cluster is there, and are understood; once it has risen, such a binary is refused, and refuses, by its number.
+//! Binaries that know no versions say `6` and nothing of what they speak. Every binary that does not speak [`Version::OLDEST_SERVED`] is refused. Such a
+//! binary accepts a stream from this one, so the caller checks the answer too.
 
 use std::time::Duration;
 
@@ -67,9 +67,7 @@ impl Hello {
         self.class.map(|class| number("meridian-class", class_number(class)));
         let mut text = |key: &'static str, value: String| value.parse().map(|value| metadata.insert(key, value)).is_ok();
         text("meridian-cluster", format!("{:x}", self.cluster));
-        if self.speaks.newest > Version::OLDEST {
-            text("meridian-speaks", format!("{}-{}", self.speaks.oldest, self.speaks.newest));
-        }
+        text("meridian-speaks", format!("{}-{}", self.speaks.oldest, self.speaks.newest));
         self.gc_ttl.map(|ttl| text("meridian-gc-ttl-ms", ttl.as_millis().to_string()));
         metadata.insert_bin("meridian-region-bin", MetadataValue::from_bytes(self.region.as_bytes()));
     }
@@ -100,7 +98,7 @@ impl Hello {
     }
 
     /// Why `caller` and `called` cannot live in one cluster, if they cannot: in words that both sides can show.
-    pub fn objection(caller: &Hello, called: &Hello) -> Option<String> {
+    pub(crate) fn objection(caller: &Hello, called: &Hello) -> Option<String> {
         let both_members = caller.cluster != 0 && called.cluster != 0;
         if both_members && caller.cluster != called.cluster {
             return Some(format!("{OTHER_CLUSTER}: the caller to {:032x}, the called node to {:032x}", caller.cluster, called.cluster));
@@ -122,6 +120,14 @@ impl Hello {
                     )
                 });
             }
+        }
+        if let Some((who, old, ..)) = sides.into_iter().find(|(_, side, ..)| side.speaks.newest < Version::OLDEST_SERVED) {
+            return Some(format!(
+                "the binary of {who} speaks up to version {}, and the other one needs peers that speak version {}: stop all nodes and start them with \
+                 the new release, or upgrade them one by one to release 1b254b77 first",
+                old.speaks.newest,
+                Version::OLDEST_SERVED
+            ));
         }
         // Nodes that know no versions did not check this, and a cluster that has lived with it until now goes on until it rises.
         let tolerated = both_members && caller.active.min(called.active) == Version::OLDEST;
@@ -169,34 +175,45 @@ mod tests {
     #[test]
     fn neighbouring_releases_live_together_until_the_cluster_rises() {
         let objection = |a: &Hello, b: &Hello| (Hello::objection(a, b), Hello::objection(b, a));
-        let old = member(6, 6, 6);
-        assert_eq!(objection(&old, &member(6, 6, 7)), (None, None));
-        assert_eq!(objection(&member(6, 6, 7), &member(7, 6, 7)), (None, None), "one that has not heard of the rise");
-        let (there, back) = objection(&old, &member(7, 6, 7));
+        let old = member(10, 6, 10);
+        assert_eq!(objection(&old, &member(10, 6, 11)), (None, None));
+        assert_eq!(objection(&member(10, 6, 11), &member(11, 6, 11)), (None, None), "one that has not heard of the rise");
+        let (there, back) = objection(&old, &member(11, 6, 11));
         assert!(
-            there.unwrap().contains("binary of the caller speaks up to 6")
-                && back.unwrap().contains("binary of the called node speaks up to 6")
+            there.unwrap().contains("binary of the caller speaks up to 10")
+                && back.unwrap().contains("binary of the called node speaks up to 10")
         );
         // A release that has given up the old forms must wait until the cluster has, too.
-        assert!(objection(&member(6, 6, 7), &member(6, 7, 8)).0.unwrap().contains("a release in between"));
-        let waiting = Hello { cluster: 0, ..member(6, 6, 7) };
-        assert_eq!(objection(&waiting, &member(7, 6, 7)), (None, None), "one that joins follows");
-        assert!(objection(&Hello { cluster: 0, ..old }, &member(7, 6, 7)).0.is_some());
+        assert!(objection(&member(6, 6, 11), &member(6, 7, 12)).0.unwrap().contains("a release in between"));
+        let waiting = Hello { cluster: 0, ..member(6, 6, 11) };
+        assert_eq!(objection(&waiting, &member(11, 6, 11)), (None, None), "one that joins follows");
+        assert!(objection(&Hello { cluster: 0, ..old }, &member(11, 6, 11)).0.is_some());
+    }
+
+    #[test]
+    fn binaries_before_version_10_are_refused_at_their_own_cluster_version() {
+        for version in 6..10 {
+            let (old, new) = (member(version, 6, version), member(version, 6, 11));
+            for why in [Hello::objection(&old, &new), Hello::objection(&new, &old)] {
+                assert!(why.is_some_and(|why| why.contains("stop all nodes") && why.contains("1b254b77")), "{version}");
+            }
+            assert_eq!(Hello::objection(&member(version, 6, 10), &new), None, "an unfinished upgrade to 1b254b77");
+        }
     }
 
     #[test]
     fn another_cluster_and_another_ttl_are_named() {
         let with = |hello: Hello, secs| Hello { gc_ttl: Some(Duration::from_secs(secs)), ..hello };
-        let foreign = Hello { cluster: 8, ..member(7, 6, 7) };
-        assert!(Hello::objection(&member(7, 6, 7), &foreign).unwrap().starts_with(OTHER_CLUSTER));
-        let (one, other) = (with(member(7, 6, 7), 60), with(member(7, 6, 7), 90));
+        let foreign = Hello { cluster: 8, ..member(7, 6, 11) };
+        assert!(Hello::objection(&member(7, 6, 11), &foreign).unwrap().starts_with(OTHER_CLUSTER));
+        let (one, other) = (with(member(7, 6, 11), 60), with(member(7, 6, 11), 90));
         assert!(Hello::objection(&one, &other).unwrap().contains("--gc-ttl"));
         assert_eq!(Hello::objection(&one, &one), None);
-        assert_eq!(Hello::objection(&with(member(6, 6, 7), 60), &other.clone()), None, "not before the cluster has risen");
+        assert_eq!(Hello::objection(&with(member(6, 6, 11), 60), &other.clone()), None, "not before the cluster has risen");
         assert!(
-            Hello::objection(&Hello { cluster: 0, ..one }, &with(member(6, 6, 7), 90)).is_some(),
+            Hello::objection(&Hello { cluster: 0, ..one }, &with(member(6, 6, 11), 90)).is_some(),
             "but nobody new comes in with another"
         );
-        assert_eq!(Hello::objection(&member(7, 6, 7), &other), None, "unknown");
+        assert_eq!(Hello::objection(&member(7, 6, 11), &other), None, "unknown");
     }
 }
