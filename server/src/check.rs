@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail};
 use meridian_client::gateway::{Gateway, explain};
-use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, IsolationLevel, Row, Transaction};
 
 use crate::advice::unreached;
@@ -127,9 +126,6 @@ impl Check<'_> {
                 continue;
             };
             match error.downcast_ref::<tokio_postgres::Error>() {
-                Some(error) if error.code() == Some(&SqlState::UNDEFINED_FUNCTION) => {
-                    bail!("this node runs a release that has no meridian_check(): connect to an upgraded node")
-                }
                 Some(error) if error.code().is_some() => self.fail(&format!("table {name} of {database}"), &explain(error)),
                 _ => return Err(error.context(format!("checking table {name} of {database}; the output is incomplete"))),
             }

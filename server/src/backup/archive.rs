@@ -1,8 +1,7 @@
 //! The settings and the state of the continuous archive, and which node writes it.
 //!
 //! One row of the cluster holds the settings and the state. The archiver is a job, which rewrites the row every second and continues after the
-//! newest layer in the target. Two archivers of one history only write layers that overlap, so they need no fencing. Before cluster version 10 every
-//! node runs the job, and one takes over when the row is stale.
+//! newest layer in the target. Two archivers of one history only write layers that overlap, so they need no fencing.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -19,7 +18,6 @@ use meridian_sql_jobs::{Handler, JobId, JobKind, JobSpec, Run, Schedule};
 use meridian_storage::Key;
 use meridian_storage::key::CLUSTER_PREFIX;
 use meridian_txn::System;
-use meridian_txn::api::BACKUPS;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
@@ -34,13 +32,13 @@ use super::residency::Stores;
 use super::target::Target;
 use super::tenure::Tenure;
 use super::time::Millis;
-use super::{Cluster, ownership, timeline, unavailable};
+use super::{Cluster, ownership, unavailable};
 
 const ROW: Key = Key::from_static(&[CLUSTER_PREFIX, b'a']);
 /// How often nodes look at the row while there is no archive.
 const IDLE_POLL: Duration = Duration::from_secs(5);
-/// Before cluster version 10, another node takes over when the row is this old.
-const TAKEOVER_AFTER: Duration = Duration::from_secs(3);
+/// An archiver that has written the row within this time is running.
+const HEARTBEAT_AGE_MAX: Duration = Duration::from_secs(3);
 
 /// The content of the row.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -56,16 +54,16 @@ pub(super) struct State {
     pub key: Option<String>,
     /// The last failure, until the archiver succeeds again.
     pub error: Option<String>,
-    /// The full backup and the last layer of `restorable`, so that the next archiver need not list the target. From cluster version 10.
+    /// The full backup and the last layer of `restorable`, so that the next archiver need not list the target.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     position: Option<(LayerId, LayerId)>,
-    /// The last file that a check has missed. It stays after a new full backup, because earlier instants are lost. From cluster version 10.
+    /// The last file that a check has missed. It stays after a new full backup, because earlier instants are lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub loss: Option<String>,
-    /// The databases that keep `restorable` behind. From cluster version 10.
+    /// The databases that keep `restorable` behind.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lag: Option<Lag>,
-    /// So that a node which does not reach the target can check a placement. From cluster version 10.
+    /// So that a node which does not reach the target can check a placement.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     stores: Option<Stores>,
     /// It was started with `--allow-unencrypted`. An archiver of an earlier release drops this field.
@@ -86,7 +84,6 @@ impl State {
 
     /// Copies into the row what the archiver knows by now.
     fn report(&mut self, tenure: &Tenure, cluster: &Cluster) {
-        let has_version_10 = cluster.kv().version().allows(timeline::SINCE);
         let unrepaired = tenure.loss.clone().filter(|_| tenure.base.is_none());
         self.key = tenure.key.map(|key| key.to_string());
         if tenure.newest().is_some() || unrepaired.is_some() {
@@ -96,9 +93,9 @@ impl State {
             self.position = tenure
                 .base
                 .map(|base| (base, tenure.written.unwrap_or(base)))
-                .filter(|_| has_version_10 && tenure.holes.all().keys().all(|hole| hole.is_dropped));
+                .filter(|_| tenure.holes.all().keys().all(|hole| hole.is_dropped));
         }
-        if tenure.loss.is_some() && has_version_10 {
+        if tenure.loss.is_some() {
             self.loss.clone_from(&tenure.loss);
         }
         if tenure.has_outcome() {
@@ -128,7 +125,7 @@ struct ArchiveJob(Weak<Archive>);
 impl Handler for ArchiveJob {
     async fn definitions(&self, _: &Arc<CatalogSnapshot>) -> Result<Option<Vec<JobSpec>>> {
         let Some(archive) = self.0.upgrade() else { return Ok(None) };
-        let state = archive.read().await?.filter(|_| archive.cluster.kv().version().allows(BACKUPS));
+        let state = archive.read().await?;
         let spec = |(_, state): (Bytes, State)| {
             let spec = JobSpec::new(JobKind::Archive, 0, (ROOT_ROLE_OID, 0), &format!("archive to {}", state.settings.target));
             spec.with_schedule(Schedule::Continuous)
@@ -178,9 +175,9 @@ impl Archive {
     }
 
     /// The archiver's job, if a user has paused it. A recent heartbeat in `state` rules that out.
-    pub async fn paused_job(&self, state: &State) -> Result<Option<JobId>> {
+    pub(crate) async fn paused_job(&self, state: &State) -> Result<Option<JobId>> {
         let heartbeat = state.archiver.map_or(state.started, |(_, at)| at);
-        if self.cluster.kv().now().since(heartbeat.timestamp()) < TAKEOVER_AFTER {
+        if self.cluster.kv().now().since(heartbeat.timestamp()) < HEARTBEAT_AGE_MAX {
             return Ok(None);
         }
         let job = self.cluster.database.jobs().get(JobId::new(JobKind::Archive, 0)).await?;
@@ -205,7 +202,7 @@ impl Archive {
                 position: None,
                 loss: None,
                 lag: None,
-                stores: self.stores_of(target),
+                stores: Some(Stores::of(target)),
                 allows_unencrypted,
             };
             if self.replace(row, Some(state)).await? {
@@ -213,10 +210,6 @@ impl Archive {
                 return Ok(settings);
             }
         }
-    }
-
-    fn stores_of(&self, target: &Target) -> Option<Stores> {
-        self.cluster.kv().version().allows(timeline::SINCE).then(|| Stores::of(target))
     }
 
     /// Fails if the archive could not store rows with one of these placements.
@@ -275,15 +268,12 @@ impl Archive {
     async fn take_turn(&self, run: &Run) -> Result<()> {
         let Some((row, state)) = self.read().await? else { return Ok(()) };
         let (node, now) = (self.cluster.kv().node().0, self.cluster.kv().now());
-        if !run.is_exclusive() && state.archiver.is_some_and(|(_, heartbeat)| now.since(heartbeat.timestamp()) < TAKEOVER_AFTER) {
-            return Ok(());
-        }
         let (settings, position) = (state.settings.clone(), state.position);
         let target = Arc::new(Target::open(&self.cluster.flags, &settings.target).await?);
         // A node with another directory under that path must not split the archive.
         target.prepare_main(&self.cluster.id).await?;
         ownership::claim(&target, state.started).await?;
-        let claimed = State { archiver: Some((node, Millis::before(now))), stores: self.stores_of(&target), ..state };
+        let claimed = State { archiver: Some((node, Millis::before(now))), stores: Some(Stores::of(&target)), ..state };
         if !self.replace(Some(row), Some(claimed)).await? {
             return Ok(());
         }
@@ -297,10 +287,6 @@ impl Archive {
         };
         let Some(error) = error else { return Ok(()) };
         self.update(&settings, |state| state.error = Some(format!("node {node}: {}", error.message))).await?;
-        if !run.is_exclusive() {
-            // The other nodes try first.
-            sleep(TAKEOVER_AFTER + 2 * POLL).await;
-        }
         Err(error)
     }
 

@@ -25,7 +25,7 @@ use super::spans::SpanSet;
 use super::target::Target;
 use super::tenure::Tenure;
 use super::time::Millis;
-use super::timeline::{self, Timeline};
+use super::timeline::Timeline;
 
 /// The pause after a full backup or a deletion has failed.
 const FAILURE_PAUSE: Duration = Duration::from_secs(30);
@@ -47,7 +47,7 @@ pub(super) struct Archiver<'a> {
 
 impl Archiver<'_> {
     /// Returns with an error, or when the target has a newer timeline. `position` is the full backup and the last increment of its predecessor.
-    pub async fn write_layers(&self, target: Arc<Target>, position: Option<(LayerId, LayerId)>) -> Result<()> {
+    pub(crate) async fn write_layers(&self, target: Arc<Target>, position: Option<(LayerId, LayerId)>) -> Result<()> {
         let timeline = &Timeline::open(self.cluster, target).await?;
         let previous = match position {
             Some((base, last)) if self.can_continue(&timeline.target, base, last).await? => {
@@ -145,8 +145,7 @@ impl Archiver<'_> {
         loop {
             sleep(window).await;
             // The last increment stays, because the archive's row names it.
-            let before = self.tenure.lock().written.and_then(|last| last.from);
-            let Some(before) = before.filter(|_| self.cluster.kv().version().allows(timeline::SINCE)) else { continue };
+            let Some(before) = self.tenure.lock().written.and_then(|last| last.from) else { continue };
             if let Err(error) = Box::pin(merge_increments(timeline, window, before, &self.upkeep)).await {
                 tracing::warn!(error = error.message, "some increments of the backup archive were not merged");
             }
@@ -194,8 +193,8 @@ impl Archiver<'_> {
             Some(id) => id,
             None => LayerId::new(None, Millis::present(kv).await, self.cluster.random()),
         };
-        let (run, progress) = (Some(self.run).filter(|run| run.is_exclusive()), &Progress::default());
-        let bytes = Backup { timeline, id, previous: None, run, is_resumed: resumed.is_some(), progress }.write().await?;
+        let progress = &Progress::default();
+        let bytes = Backup { timeline, id, previous: None, run: self.run, is_resumed: resumed.is_some(), progress }.write().await?;
         tracing::info!(at = %id.to, bytes, "the archive has a new full backup");
         let mut tenure = self.tenure.lock();
         (tenure.base, tenure.needs_full) = (Some(id), false);

@@ -80,19 +80,11 @@ pub(super) async fn write(timeline: &Timeline, after: Option<Continuation>, owne
     if owner == Owner::User {
         mark_manual(&timeline.target, id).await?;
     }
-    let job = match timeline.place() {
-        Some(place) => {
-            Foreground::create(cluster, JobKind::Backup, &format!("{what} in {}", place.url), &Input { place, id, previous }).await?
-        }
-        None => None,
-    };
-    let run = job.as_ref().map(Foreground::run);
-    let backup = Backup { timeline, id, previous, run: run.as_deref(), is_resumed: false, progress };
-    let written = match job {
-        Some(job) => job.supervise(backup.write(), progress).await?,
-        None => Some(Box::pin(backup.write()).await?),
-    };
-    let bytes = match written {
+    let input = Input { place: timeline.place(), id, previous };
+    let job = Foreground::create(cluster, JobKind::Backup, &format!("{what} in {}", input.place.url), &input).await?;
+    let run = job.run();
+    let backup = Backup { timeline, id, previous, run: &run, is_resumed: false, progress };
+    let bytes = match job.supervise(backup.write(), progress).await? {
         Some(bytes) => bytes,
         None => Layer::read(&timeline.target, id).await?.bytes(),
     };
@@ -120,7 +112,7 @@ impl Handler for BackupJob {
         progress.begin("writing", None);
         let work = async {
             let timeline = &Timeline::open(&cluster, open(&cluster, &place).await?).await?;
-            let backup = Backup { timeline, id, previous, run: Some(run), is_resumed: true, progress };
+            let backup = Backup { timeline, id, previous, run, is_resumed: true, progress };
             // The runner would repeat the error of a timestamp that is too old.
             match is_kept(&**cluster.kv(), id.from.unwrap_or(id.to)).await? || Layer::read(&timeline.target, id).await.is_ok() {
                 true => backup.write().await.map(drop),

@@ -47,7 +47,7 @@ impl Listing {
     }
 
     /// Whether a layer has the catalog of its period.
-    pub fn has_metadata(&self, id: &LayerId) -> bool {
+    pub(crate) fn has_metadata(&self, id: &LayerId) -> bool {
         !id.is_partial || self.extents.get(id).is_some_and(|extent| extent.spans.covers(&SpanSet::metadata()))
     }
 
@@ -58,7 +58,7 @@ impl Listing {
     }
 
     /// The newest increment that has the catalog.
-    pub fn last_increment(&self) -> Option<LayerId> {
+    pub(crate) fn last_increment(&self) -> Option<LayerId> {
         self.layers.iter().copied().rfind(|id| id.from.is_some() && self.has_metadata(id))
     }
 
@@ -156,11 +156,11 @@ impl Chain {
     }
 
     /// The last instant that it restores of all these keys.
-    pub fn reach_of(&self, spans: &SpanSet) -> Millis {
+    pub(crate) fn reach_of(&self, spans: &SpanSet) -> Millis {
         spans.iter().flat_map(|span| self.reach.parts(span)).map(|(_, reach)| *reach).min().unwrap_or(self.full.to)
     }
 
-    pub fn layers(&self) -> impl Iterator<Item = LayerId> + '_ {
+    pub(crate) fn layers(&self) -> impl Iterator<Item = LayerId> + '_ {
         std::iter::once(self.full).chain(self.increments.iter().copied())
     }
 }
@@ -199,7 +199,7 @@ pub(super) mod tests {
             self
         }
 
-        pub fn with_partial(mut self, (from, to): (u64, u64), spans: &SpanSet, is_dropped: bool) -> Self {
+        pub(crate) fn with_partial(mut self, (from, to): (u64, u64), spans: &SpanSet, is_dropped: bool) -> Self {
             let id = LayerId { is_partial: true, nonce: self.layers.len() as u32, ..layer(Some(from), to) };
             self.extents.insert(id, Extent { spans: spans.clone(), is_dropped });
             self.layers.push(id);

@@ -163,7 +163,7 @@ impl<'a> ChunkWriter<'a> {
     }
 
     /// Notes spans that have no versions to copy.
-    pub fn add_empty(&self, spans: impl IntoIterator<Item = Span>) {
+    pub(crate) fn add_empty(&self, spans: impl IntoIterator<Item = Span>) {
         self.state.lock().spans.extend(spans);
     }
 
@@ -174,7 +174,7 @@ impl<'a> ChunkWriter<'a> {
     }
 
     /// Adds the last versions of a span to those of other spans.
-    pub async fn add_rest(&self, rest: Pending, region: &Region) -> Result<()> {
+    pub(crate) async fn add_rest(&self, rest: Pending, region: &Region) -> Result<()> {
         let (full, number) = {
             let mut state = self.state.lock();
             if rest.versions.is_empty() {
@@ -192,7 +192,7 @@ impl<'a> ChunkWriter<'a> {
     }
 
     /// Continues with what another writer has.
-    pub async fn add_written(&self, written: Written) -> Result<()> {
+    pub(crate) async fn add_written(&self, written: Written) -> Result<()> {
         self.progress.add(written.chunks.iter().map(|chunk| chunk.bytes).sum());
         self.state.lock().added.extend(written.chunks);
         self.add_empty(written.spans.iter().cloned());
@@ -249,7 +249,7 @@ impl<'a> ChunkWriter<'a> {
     }
 
     /// All that it has. The chunks stay.
-    pub fn into_written(self) -> Written {
+    pub(crate) fn into_written(self) -> Written {
         let rests = std::mem::take(&mut self.state.lock().rests).into_iter().collect();
         Written { rests, ..self.checkpoint() }
     }

@@ -80,7 +80,7 @@ impl<'a> Copier<'a> {
     }
 
     /// Copies each export to the store of its region. Returns the first error.
-    pub async fn copy_all(&self, exports: Vec<(Export, &Region)>) -> Result<()> {
+    pub(crate) async fn copy_all(&self, exports: Vec<(Export, &Region)>) -> Result<()> {
         let is_poll = exports.first().is_some_and(|(export, _)| export.selection != Selection::Rows);
         let (width, mut waiting, mut outcome) = (if is_poll { PARALLEL_POLLS } else { PARALLEL_SPANS }, exports.into_iter(), Ok(()));
         let mut running: FuturesUnordered<BoxFuture<'_, Result<()>>> = FuturesUnordered::new();

@@ -23,7 +23,7 @@ use super::progress::Progress;
 use super::spans::SpanSet;
 use super::target::{Target, if_present, to_json};
 use super::time::Millis;
-use super::timeline::{self, Timeline};
+use super::timeline::Timeline;
 use super::{compute, file, with_retries};
 
 /// Keeps garbage collection below `at` until it is dropped.
@@ -81,7 +81,7 @@ pub(super) struct Backup<'a> {
     /// The layer that an increment continues.
     pub previous: Option<LayerId>,
     /// The job that stores its checkpoints.
-    pub run: Option<&'a Run>,
+    pub run: &'a Run,
     /// An earlier attempt may have written files.
     pub is_resumed: bool,
     pub progress: &'a Progress,
@@ -97,17 +97,14 @@ impl Backup<'_> {
         }
         let writer = LayerWriter::new(self.timeline, id, id.from, self.chunk_writer().await?).await?;
         writer.refusal(&SpanSet::all()).map_or(Ok(()), Err)?;
-        let has_checkpoints = cluster.kv().version().allows(timeline::SINCE) && self.copy_in_rounds(&writer).await?;
+        let has_checkpoints = self.copy_in_rounds(&writer).await?;
         writer.fetch(&writer.remaining(&SpanSet::all()), None).await?;
         let has_unused_files = self.is_resumed || has_checkpoints || writer.has_lost_answers();
         let (_, manifest, tail) = writer.finish(None, self.previous).await?;
         // A former owner of the job may complete the same layer from other chunks. The first manifest stays.
         let (file, chunk_bytes) = (layer::encode_manifest(target, id, &manifest, tail).await?, manifest.chunk_bytes());
         let bytes = file.len() as u64 + chunk_bytes;
-        let is_first = match self.run {
-            Some(_) => target.main().write_if_absent(&id.manifest_file(), file).await?,
-            None => target.main().write(&id.manifest_file(), file).await.map(|()| true)?,
-        };
+        let is_first = target.main().write_if_absent(&id.manifest_file(), file).await?;
         if has_unused_files || !is_first { keep_listed_files(target, id).await } else { Ok(bytes) }
     }
 
@@ -117,7 +114,7 @@ impl Backup<'_> {
         if !self.is_resumed {
             return Ok(first);
         }
-        let checkpoint = match self.run.and_then(CheckpointName::of).filter(|name| name.layer == self.id) {
+        let checkpoint = match CheckpointName::of(self.run).filter(|name| name.layer == self.id) {
             Some(name) => name.read(target).await?,
             None => None,
         };
@@ -145,8 +142,8 @@ impl Backup<'_> {
             if remaining == before {
                 break;
             }
-            if let Some(run) = self.run.filter(|_| !remaining.is_empty() && stored_at.elapsed() >= round_time) {
-                stored.push(self.store_checkpoint(writer, run).await?);
+            if !remaining.is_empty() && stored_at.elapsed() >= round_time {
+                stored.push(self.store_checkpoint(writer).await?);
                 stored_at = Instant::now();
                 // The job's record may still name the one before.
                 if stored.len() > 2 {
@@ -158,7 +155,7 @@ impl Backup<'_> {
     }
 
     /// Returns the name of its file.
-    async fn store_checkpoint(&self, writer: &LayerWriter<'_>, run: &Run) -> Result<String> {
+    async fn store_checkpoint(&self, writer: &LayerWriter<'_>) -> Result<String> {
         let Timeline { cluster, target, .. } = self.timeline;
         writer.chunks.flush(|_, _| true).await?;
         let mut written = writer.chunks.checkpoint();
@@ -169,7 +166,7 @@ impl Backup<'_> {
         let file_name = name.file();
         let (file, _) = compute(move || file::encode(&to_json(&content)?, &file_name, keys.first())).await?;
         target.main().write(&name.file(), file).await?;
-        run.set_checkpoint(to_json(&name)?);
+        self.run.set_checkpoint(to_json(&name)?);
         Ok(name.file())
     }
 }

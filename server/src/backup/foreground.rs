@@ -32,13 +32,13 @@ pub(super) struct Foreground<'a> {
 }
 
 impl<'a> Foreground<'a> {
-    /// `None` before cluster version 10.
-    pub async fn create(cluster: &'a Cluster, kind: JobKind, description: &str, input: &(impl Serialize + Sync)) -> Result<Option<Self>> {
+    pub async fn create(cluster: &'a Cluster, kind: JobKind, description: &str, input: &(impl Serialize + Sync)) -> Result<Self> {
         let spec = JobSpec::new(kind, (cluster.random() % OBJECT_LIMIT).cast_signed(), (ROOT_ROLE_OID, 0), description);
         let mut txn = cluster.kv().begin(TxnOptions::default());
-        let Some(mut job) = cluster.database.jobs().create_running(spec.with_input(to_json(input)?), &mut *txn)? else { return Ok(None) };
+        let job = cluster.database.jobs().create_running(spec.with_input(to_json(input)?), &mut *txn)?;
+        let mut job = job.ok_or_else(|| SqlError::internal("this node runs no jobs"))?;
         txn.commit().await?;
-        Ok(Some(Foreground { cluster, run: job.start(), job: Some(job) }))
+        Ok(Foreground { cluster, run: job.start(), job: Some(job) })
     }
 
     pub fn run(&self) -> Arc<Run> {

@@ -37,7 +37,7 @@ impl Holes {
     }
 
     /// A layer up to `until` says that `spans` were dropped.
-    pub fn mark_dropped(&mut self, spans: &SpanSet, until: Millis) {
+    pub(crate) fn mark_dropped(&mut self, spans: &SpanSet, until: Millis) {
         self.update(spans, |hole| hole.map(|hole| Hole { is_dropped: hole.to <= until, ..hole }));
     }
 

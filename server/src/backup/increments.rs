@@ -1,4 +1,4 @@
-//! Writes the archive's increments. From cluster version 10, a span that does not answer in time delays no other.
+//! Writes the archive's increments. A span that does not answer in time delays no other.
 //!
 //! Each poll asks for the latest changes of all spans. Those that it does not get are left out of its layer, and become a hole. A *backfill* copies
 //! a hole into a partial layer of its own, once some node leads its spans again.
@@ -25,7 +25,7 @@ use super::residency;
 use super::spans::SpanSet;
 use super::tenure::Tenure;
 use super::time::Millis;
-use super::timeline::{self, Timeline};
+use super::timeline::Timeline;
 
 /// How often the archiver reads changes.
 pub(super) const POLL: Duration = Duration::from_secs(1);
@@ -109,12 +109,6 @@ impl Increments<'_> {
     /// Reads the changes after `after`. Returns the spans that the layer lacks.
     async fn poll(&self, from: Millis, after: Millis, to: Millis) -> Result<(LayerWriter<'_>, SpanSet)> {
         let (cluster, all, writer) = (&self.timeline.cluster, SpanSet::all(), self.begin(from, after, to).await?);
-        if !cluster.kv().version().allows(timeline::SINCE) {
-            writer.refusal(&all).map_or(Ok(()), Err)?;
-            writer.fetch(&all, None).await?;
-            self.report(None);
-            return Ok((writer, SpanSet::default()));
-        }
         let round = writer.ask_nodes(&all, POLL_TIME_LIMIT).await;
         // A lease that has just moved is found by the router. A range that had no leaseholder before is not worth the wait.
         let moved = round.unled.minus(&self.tenure.lock().unreachable);

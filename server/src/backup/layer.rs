@@ -36,7 +36,7 @@ pub(super) struct LayerId {
     pub from: Option<Millis>,
     /// Random, so that two writers never share a file.
     pub nonce: u32,
-    /// It has only the spans of its [`Extent`]. The names of its chunks do not say so. From cluster version 10.
+    /// It has only the spans of its [`Extent`]. The names of its chunks do not say so.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_partial: bool,
 }
@@ -54,7 +54,7 @@ impl LayerId {
     }
 
     /// The layer that a file belongs to, and whether the file is its manifest.
-    pub fn of_file(name: &str) -> Option<(LayerId, bool)> {
+    pub(crate) fn of_file(name: &str) -> Option<(LayerId, bool)> {
         let (stem, suffix) = name.split_once('.')?;
         let mut parts = stem.splitn(3, '-');
         let to = Millis(parts.next()?.parse().ok()?);
@@ -80,7 +80,7 @@ impl LayerId {
     }
 
     /// Whether an error says that a file of this layer is missing or damaged. Such errors quote the file's path.
-    pub fn is_lost_by(&self, error: &SqlError) -> bool {
+    pub(crate) fn is_lost_by(&self, error: &SqlError) -> bool {
         [SqlState::UNDEFINED_FILE, SqlState::DATA_CORRUPTED].contains(&error.code) && error.message.contains(&format!("{self}."))
     }
 
@@ -92,11 +92,11 @@ impl LayerId {
         error
     }
 
-    pub fn manifest_file(&self) -> String {
+    pub(crate) fn manifest_file(&self) -> String {
         format!("{self}.{}", if self.is_partial { PARTIAL_MANIFEST_SUFFIX } else { MANIFEST_SUFFIX })
     }
 
-    pub fn chunk_file(&self, number: usize) -> String {
+    pub(crate) fn chunk_file(&self, number: usize) -> String {
         format!("{self}.{number}.chunk")
     }
 }
@@ -115,7 +115,7 @@ pub(super) struct Manifest {
     /// In an encrypted layer, the key of its chunks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub chunk_key: Option<String>,
-    /// The layer that an increment continues. From cluster version 10.
+    /// The layer that an increment continues.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previous: Option<LayerId>,
     /// The spans of a partial layer.
@@ -127,13 +127,10 @@ pub(super) struct Manifest {
 }
 
 impl Manifest {
-    /// A manifest in the form of `version`. Before cluster version 10, the chunks must be those of one writer, in their order.
+    /// A manifest of values in the forms of `version`.
     pub fn new(id: LayerId, cluster: String, version: Version, mut chunks: Vec<Chunk>) -> Self {
         for (number, chunk) in chunks.iter_mut().enumerate() {
             chunk.file.take_if(|file| *file == id.chunk_file(number));
-            if version < Version::LARGE_CLUSTERS {
-                (chunk.keys, chunk.is_sorted) = (None, false);
-            }
         }
         let (borders, chunk_key, previous, extent, replaces) = Default::default();
         Manifest { layer: id.to_string(), cluster, cluster_version: version.0, chunks, borders, chunk_key, previous, extent, replaces }
@@ -175,7 +172,7 @@ pub(super) struct Chunk {
     /// The region whose store has the file. `None`: it is beside the manifest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub region: Region,
-    /// The name of the file, unless it follows from the chunk's number. This and the following are from cluster version 10.
+    /// The name of the file, unless it follows from the chunk's number. Backups before cluster version 10 lack this and the following.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<String>,
     /// No key lies outside of these.
@@ -239,18 +236,18 @@ impl Layer {
         unpack_versions(self.packed_tail.clone()).map_err(|error| damaged(&target.main().path(&self.id.manifest_file()), error))
     }
 
-    pub fn chunk_file(&self, number: usize) -> String {
+    pub(crate) fn chunk_file(&self, number: usize) -> String {
         self.manifest.chunks[number].file.clone().unwrap_or_else(|| self.id.chunk_file(number))
     }
 
     /// The versions in one of the manifest's chunks.
-    pub async fn read_chunk(&self, target: &Target, number: usize) -> Result<Vec<ExportedVersion>> {
+    pub(crate) async fn read_chunk(&self, target: &Target, number: usize) -> Result<Vec<ExportedVersion>> {
         let (packed, name) = (self.read_packed(target, number).await?, self.chunk_file(number));
         compute(move || unpack_versions(packed).map_err(|error| damaged(&name, error))).await
     }
 
     /// The content of one of the manifest's chunks.
-    pub async fn read_packed(&self, target: &Target, number: usize) -> Result<Bytes> {
+    pub(crate) async fn read_packed(&self, target: &Target, number: usize) -> Result<Bytes> {
         let (expected, name) = (self.manifest.chunks[number].clone(), self.chunk_file(number));
         let key = expected.key.as_ref().or(self.manifest.chunk_key.as_ref()).and_then(|key| Key::parse(key));
         let store = target.store(expected.region.as_deref()).await?;

@@ -25,7 +25,7 @@ use super::peers::{self, Copied, Message};
 use super::residency::{self, Destinations};
 use super::spans::SpanSet;
 use super::time::Millis;
-use super::timeline::{self, Timeline};
+use super::timeline::Timeline;
 use super::{Cluster, with_retries};
 
 /// A node has so many times its time limit to answer, since it also has to write.
@@ -69,7 +69,7 @@ impl<'a> LayerWriter<'a> {
         &self.timeline.cluster
     }
 
-    pub fn has_lost_answers(&self) -> bool {
+    pub(crate) fn has_lost_answers(&self) -> bool {
         self.has_lost_answers.load(Ordering::Relaxed)
     }
 
@@ -79,15 +79,13 @@ impl<'a> LayerWriter<'a> {
     }
 
     /// Has every node copy what it leads of `spans`, for about `time_limit`.
-    pub async fn ask_nodes(&self, spans: &SpanSet, time_limit: Duration) -> Round {
+    pub(crate) async fn ask_nodes(&self, spans: &SpanSet, time_limit: Duration) -> Round {
         let (kv, parts) = (self.cluster().kv(), self.destinations.divide(spans));
         let task = CopyTask { layer: self.id, after: self.after, parts, time_limit };
         let chunk_key = self.chunks.key.as_ref().map(|key| key.to_text());
-        let message = self.timeline.place().map(|place| Message::Copy { task: task.clone(), place, chunk_key });
-        let mut calls = Vec::new();
-        for node in kv.nodes().into_iter().filter(|node| node.live && node.id != kv.node()) {
-            calls.extend(message.iter().map(|message| self.ask_node(node.id, message, time_limit)));
-        }
+        let message = Message::Copy { task: task.clone(), place: self.timeline.place(), chunk_key };
+        let peers = kv.nodes().into_iter().filter(|node| node.live && node.id != kv.node());
+        let calls: Vec<_> = peers.map(|node| self.ask_node(node.id, &message, time_limit)).collect();
         let ((led, error), others) = tokio::join!(biased; task.run(kv, &self.chunks), join_all(calls));
         let answers: Vec<(SpanSet, bool)> = others.into_iter().flatten().chain([(led, error.is_some())]).collect();
         let all_of = |only_failed: bool| -> SpanSet {
@@ -154,8 +152,9 @@ impl<'a> LayerWriter<'a> {
         // Every transaction in the layer has ended by now, so the versions that cover its numbers are stored.
         let counters = counter_spans().map(|span| (Export::new(span, kv.now(), Selection::Newer(id.to.timestamp())), &None));
         let copier = Copier::new(kv, &self.chunks, None);
-        let (copied, version) = tokio::join!(biased; copier.copy_all(counters.into()), self.timeline.append(id));
-        let (version, mut borders) = (copied.and(version)?, Vec::new());
+        let (copied, appended) = tokio::join!(biased; copier.copy_all(counters.into()), self.timeline.append(id));
+        copied.and(appended)?;
+        let mut borders = Vec::new();
         if id.from.is_none() {
             let starts = self.ranges(table_span()).await?.into_iter().skip(1).map(|range| range.start);
             borders.extend(starts.filter(|start| self.destinations.is_main(start)).map(|start| BASE64.encode(start)));
@@ -166,8 +165,8 @@ impl<'a> LayerWriter<'a> {
             self.timeline.target.check_regions().await?;
         }
         self.destinations.hide_keys(&mut chunks);
-        let (previous, cluster) = (previous.filter(|_| version >= timeline::SINCE), self.timeline.cluster.id.clone());
-        Ok((id, Manifest { borders, chunk_key, previous, extent, ..Manifest::new(id, cluster, version, chunks) }, tail))
+        let cluster = &self.timeline.cluster;
+        Ok((id, Manifest { borders, chunk_key, previous, extent, ..Manifest::new(id, cluster.id.clone(), cluster.kv().version().get(), chunks) }, tail))
     }
 
     /// The error of spans that this layer may not hold, if `spans` has any.

@@ -79,8 +79,7 @@ pub(super) struct Load<'a> {
     pub summary: &'a Summary,
     /// For all shares; its spans do not count.
     pub task: LoadTask,
-    /// Without a job, this node writes all rows.
-    pub run: Option<&'a Run>,
+    pub run: &'a Run,
     pub progress: &'a Progress,
 }
 
@@ -90,7 +89,7 @@ impl Load<'_> {
         let (own, mut failed) = (self.cluster.kv().node(), BTreeSet::new());
         while !remaining.is_empty() {
             let mut nodes = self.cluster.kv().nodes();
-            nodes.retain(|node| node.id == own || self.run.is_some() && node.live && !failed.contains(&node.id));
+            nodes.retain(|node| node.id == own || node.live && !failed.contains(&node.id));
             nodes.sort_by_key(|node| (node.id != own, node.id));
             let new_share = |(node, spans)| (node, Arc::new(Share { remaining: Mutex::new(spans), progress: Progress::default() }));
             let shares: Vec<(NodeId, Arc<Share>)> = self.divide(remaining, &nodes).into_iter().map(new_share).collect();
@@ -116,11 +115,10 @@ impl Load<'_> {
             *remaining = shares.iter().fold(SpanSet::default(), |all, (_, share)| all.union(&share.remaining.lock()));
             let bytes: u64 = shares.iter().map(|(_, share)| share.progress.get().1).sum();
             self.progress.add(bytes.saturating_sub(std::mem::replace(&mut reported, bytes)));
-            if let Some(run) = self.run {
-                // The job's record must not hold the key of a confined row.
-                let begun = confined.iter().map(|(span, _)| span).filter(|span| remaining.overlaps(span));
-                run.set_checkpoint(to_json(&remaining.iter().chain(begun).cloned().collect::<SpanSet>().intersection(&self.scope.spans))?);
-            }
+            // The job's record must not hold the key of a confined row.
+            let begun = confined.iter().map(|(span, _)| span).filter(|span| remaining.overlaps(span));
+            let unwritten = remaining.iter().chain(begun).cloned().collect::<SpanSet>().intersection(&self.scope.spans);
+            self.run.set_checkpoint(to_json(&unwritten)?);
             if let Ok(outcome) = outcome {
                 return outcome.map(drop);
             }

@@ -82,7 +82,7 @@ impl Ownership {
         Ok(Ownership { record, marked })
     }
 
-    pub fn is_of_archive(&self, id: &LayerId) -> bool {
+    pub(crate) fn is_of_archive(&self, id: &LayerId) -> bool {
         self.record.is_some_and(|record| id.to >= record.since) && !self.marked.contains(id)
     }
 
@@ -92,7 +92,7 @@ impl Ownership {
     }
 
     /// Call this before deleting the layers that end before `limit`, so that `backup verify` does not miss them.
-    pub async fn record_expiry(&self, target: &Target, limit: Millis) -> Result<()> {
+    pub(crate) async fn record_expiry(&self, target: &Target, limit: Millis) -> Result<()> {
         let Some(record) = self.record.filter(|record| record.expired_before < limit) else { return Ok(()) };
         target.root().write(ARCHIVE_FILE, to_json(&Record { expired_before: limit, ..record })?).await
     }

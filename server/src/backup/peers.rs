@@ -1,4 +1,4 @@
-//! The messages with which a backup or a restore gives work to the other nodes, and the answers of those nodes. From cluster version 10.
+//! The messages with which a backup or a restore gives work to the other nodes, and the answers of those nodes.
 //!
 //! No answer carries an error. The sender does whatever another node has failed to do, and so meets a real error itself.
 

@@ -58,7 +58,7 @@ pub(super) enum Request {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         ignores_placement: bool,
     },
-    // Nodes of earlier releases need both periods. They refuse a request that omits one, and so reset nothing.
+    // Nodes of 1b254b77 need both periods. They refuse a request that omits one, and so reset nothing.
     StartArchive {
         target: String,
         regional_targets: RegionalTargets,

@@ -88,7 +88,7 @@ impl Destinations {
     }
 
     /// Whether a key may be written to the main store.
-    pub fn is_main(&self, key: &Key) -> bool {
+    pub(crate) fn is_main(&self, key: &Key) -> bool {
         *self.of_keys.get(key) == Destination::Main
     }
 
@@ -111,7 +111,7 @@ impl Destinations {
     }
 
     /// Takes the keys of confined rows out of what a manifest says about its chunks.
-    pub fn hide_keys(&self, chunks: &mut [Chunk]) {
+    pub(crate) fn hide_keys(&self, chunks: &mut [Chunk]) {
         let mut of_regions: BTreeMap<String, SpanSet> = BTreeMap::new();
         for chunk in chunks {
             let Some(region) = &chunk.region else { continue };
@@ -186,7 +186,7 @@ impl Stores {
     }
 
     /// For a command outside the cluster, whose main store is in no known region.
-    pub fn of_regions(regions: Vec<String>) -> Self {
+    pub(crate) fn of_regions(regions: Vec<String>) -> Self {
         Stores { regions, is_local: false }
     }
 

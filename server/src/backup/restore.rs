@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_clock::Timestamp;
-use meridian_sql::catalog::database_restore::DatabaseRestore;
 use meridian_sql::error::{Result, SqlError, SqlState};
 use meridian_sql_jobs::Run;
 use meridian_storage::{Key, Version};
@@ -152,32 +151,31 @@ impl Restore<'_, '_> {
     }
 
     /// Reserves a new cluster for this restore. That may be repeated.
-    pub async fn reserve_cluster(&self) -> Result<()> {
+    pub(crate) async fn reserve_cluster(&self) -> Result<()> {
         self.reader.cluster.database.catalog.begin_restore(&self.name(), &self.scope.image).await
     }
 
     /// Writes the rows that `run` has not written before, and publishes the catalog.
-    pub async fn complete(&mut self, run: Option<&Run>) -> Result<()> {
+    pub async fn complete(&mut self, run: &Run) -> Result<()> {
         let catalog = &self.reader.cluster.database.catalog;
         let Some(plan) = self.scope.plan.clone() else {
             self.write_rows(run).await?;
             return catalog.finish_restore(&self.name(), &self.scope.image).await;
         };
-        let _cleanup = run.is_none().then(|| Cleanup { cluster: self.reader.cluster.clone(), plan: plan.clone() });
         catalog.begin_database_restore(&plan).await?;
         self.write_rows(run).await?;
         catalog.finish_database_restore(&plan).await
     }
 
     /// Places the ranges, splits them where those of the source were split, and fills them.
-    async fn write_rows(&mut self, run: Option<&Run>) -> Result<()> {
+    async fn write_rows(&mut self, run: &Run) -> Result<()> {
         let &mut Reader { cluster, target, progress, database, .. } = self.reader;
         progress.begin("moving the ranges of confined tables to their regions, which needs all their nodes", None);
         meridian_txn::prepare(&**cluster.kv(), &residency::confined_spans(self.placement_rows()), PLACEMENT_LIMIT).await?;
         progress.begin("splitting ranges", None);
         let borders = self.chosen.summary.borders.iter().filter(|border| self.scope.spans.contains(border));
         split_at_all(cluster, &borders.filter_map(|border| self.scope.key(border)).collect::<Vec<_>>()).await?;
-        let stored = run.and_then(|run| serde_json::from_slice::<SpanSet>(&run.job.checkpoint).ok());
+        let stored = serde_json::from_slice::<SpanSet>(&run.job.checkpoint).ok();
         let mut remaining = stored.unwrap_or_else(|| self.scope.spans.clone());
         let database = database.cloned().zip(self.scope.plan.as_ref().map(|plan| plan.first_oid()));
         loop {
@@ -208,22 +206,5 @@ async fn split_at_all(cluster: &Cluster, borders: &[Key]) -> Result<()> {
         if futures::future::try_join_all(splits).await?.is_empty() {
             return Ok(());
         }
-    }
-}
-
-/// When it is dropped, the garbage job gets the rows of a database that was not published.
-struct Cleanup {
-    cluster: Cluster,
-    plan: Arc<DatabaseRestore>,
-}
-
-impl Drop for Cleanup {
-    fn drop(&mut self) {
-        let (database, plan) = (self.cluster.database.clone(), self.plan.clone());
-        self.cluster.spawn_at_drop(async move {
-            if let Err(error) = database.catalog.abandon_database_restore(&plan).await {
-                tracing::warn!(%error, "the rows of an unfinished restore stay until this node starts again");
-            }
-        });
     }
 }

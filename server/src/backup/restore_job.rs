@@ -100,11 +100,9 @@ async fn restore_from(
 ) -> Result<Vec<String>> {
     let (catalog, mut reader) = (&cluster.database.catalog, Reader::new(cluster, target, request.database.as_ref(), progress).await?);
     let (mut scope, chosen) = reader.choose(request.at).await?;
-    let is_job = cluster.database.jobs().are_shared();
     if let Some(DatabaseChoice { name, new_name }) = &request.database {
         let plan = catalog.plan_database_restore(&scope.image, name, new_name).await?;
-        scope.plan =
-            Some(Arc::new(if is_job { catalog.plan_restore_job(&scope.image, name, new_name, plan.first_oid()).await? } else { plan }));
+        scope.plan = Some(Arc::new(catalog.plan_restore_job(&scope.image, name, new_name, plan.first_oid()).await?));
     }
     let (at, oids) = (scope.at, scope.plan.as_ref().map(|plan| (plan.first_oid(), plan.new_oid())));
     let mut restore = Restore { reader: &mut reader, scope: Arc::new(scope), chosen, ignores_placement: request.ignores_placement };
@@ -116,11 +114,9 @@ async fn restore_from(
     let input = Input { request: request.clone(), timeline: target.address().1, at, source, oids, report };
     let what = request.database.as_ref().map_or_else(|| "the cluster".to_owned(), |choice| format!("database {}", choice.new_name));
     let description = format!("restore {what} from {} to {}", request.target, format_time(at));
-    let job = if is_job { Foreground::create(cluster, JobKind::Restore, &description, &input).await? } else { None };
-    match job.map(|job| (job.run(), job)) {
-        Some((run, job)) => _ = job.supervise(restore.complete(Some(&run)), progress).await?,
-        None => Box::pin(restore.complete(None)).await?,
-    }
+    let job = Foreground::create(cluster, JobKind::Restore, &description, &input).await?;
+    let run = job.run();
+    job.supervise(restore.complete(&run), progress).await?;
     tracing::info!(target = target.location(), at = format_time(at), what, "a backup was restored");
     // An attacker with write access to the target can add a layer that is not encrypted.
     let plain = restore.chosen.summary.keys.get(&None).filter(|_| !target.keys().is_empty());
@@ -143,9 +139,7 @@ async fn resume(cluster: &Cluster, target: &Arc<Target>, input: &Input, run: &Ru
     if let Some((DatabaseChoice { name, new_name }, (first_oid, _))) = input.request.database.as_ref().zip(input.oids) {
         scope.plan = Some(Arc::new(cluster.database.catalog.plan_restore_job(&scope.image, name, new_name, first_oid).await?));
     }
-    Restore { reader: &mut reader, scope: Arc::new(scope), chosen, ignores_placement: input.request.ignores_placement }
-        .complete(Some(run))
-        .await
+    Restore { reader: &mut reader, scope: Arc::new(scope), chosen, ignores_placement: input.request.ignores_placement }.complete(run).await
 }
 
 #[async_trait]

@@ -12,7 +12,7 @@ use super::layer::LayerId;
 use super::ownership::Ownership;
 use super::target::{Target, if_present, read_json, to_json};
 use super::time::Millis;
-use super::{Cluster, chain, compute, timeline};
+use super::{Cluster, chain, compute};
 
 const LEASE_PREFIX: &str = "reader-";
 /// How long the lease of a reader that has died delays deletions.
@@ -21,9 +21,6 @@ const LEASE_RENEWED_EVERY: Duration = Duration::from_secs(60);
 
 /// Runs `work` under a lease. A reader that may not write to the target goes on without one.
 pub(super) async fn while_reading<T>(cluster: &Cluster, target: &Target, work: impl Future<Output = Result<T>>) -> Result<T> {
-    if !cluster.kv().version().allows(timeline::SINCE) {
-        return work.await;
-    }
     let name = format!("{LEASE_PREFIX}{:016x}", cluster.random());
     if let Err(error) = write_lease(cluster, target, &name).await {
         tracing::debug!(error = error.message, "a backup is read without a lease");

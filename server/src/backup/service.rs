@@ -14,7 +14,6 @@ use meridian_sql::session::audit::{Deed, Witness};
 use meridian_sql::session::{Backups, Session};
 use meridian_sql::types::{DataType, NO_TYPMOD};
 use meridian_sql_jobs::JobKind;
-use meridian_txn::api::BACKUPS;
 
 use super::archive::Archive;
 use super::archive_settings::Change;
@@ -77,7 +76,7 @@ impl BackupService {
     }
 
     /// The archive's age is absent while there is no archive.
-    pub fn archive_metrics(&self) -> Vec<Metric> {
+    pub(crate) fn archive_metrics(&self) -> Vec<Metric> {
         let help = "1 if this node's store is encrypted and the backup archive is not, unless that was allowed.";
         let unencrypted = Metric::gauge("backup_archive_unencrypted", help, u64::from(self.is_store_encrypted && self.archive.lacks_key()));
         let help = "Age of the newest instant that the backup archive can restore.";
@@ -111,10 +110,6 @@ impl BackupService {
         }
         if status != TransactionStatus::Idle {
             return Err(SqlError::new(SqlState::ACTIVE_SQL_TRANSACTION, "a backup request cannot run inside a transaction block"));
-        }
-        if !self.cluster.kv().version().allows(BACKUPS) {
-            let error = SqlError::unsupported(format!("a backup before cluster version {BACKUPS}"));
-            return Err(error.hint("Finish the upgrade with meridian upgrade finish."));
         }
         Ok(())
     }

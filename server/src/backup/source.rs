@@ -84,7 +84,7 @@ impl Summary {
     }
 
     /// Fails if a wanted chunk is missing. Returns the size of those chunks and of all manifests.
-    pub async fn check_chunks(&self, target: &Target, is_wanted: &(dyn Fn(&Chunk) -> bool + Sync)) -> Result<u64> {
+    pub(crate) async fn check_chunks(&self, target: &Target, is_wanted: &(dyn Fn(&Chunk) -> bool + Sync)) -> Result<u64> {
         let (mut by_region, mut bytes) = (BTreeMap::<Option<&str>, BTreeMap<&str, LayerId>>::new(), self.manifest_bytes);
         for (id, name, chunk) in self.chunks.iter().filter(|(.., chunk)| is_wanted(chunk)) {
             by_region.entry(chunk.region.as_deref()).or_default().insert(name, *id);

@@ -82,13 +82,13 @@ impl Target {
         Target::open_timeline(flags, url, TimelineChoice::Newest).await
     }
 
-    pub async fn open_timeline(flags: &Arc<BackupFlags>, url: &str, choice: TimelineChoice) -> Result<Target> {
+    pub(crate) async fn open_timeline(flags: &Arc<BackupFlags>, url: &str, choice: TimelineChoice) -> Result<Target> {
         let target = Target::open_without_keys(flags, url, choice).await?;
         target.reload_keys().await.map(|()| target)
     }
 
     /// For a node that only writes chunks, and gets their key from the node that writes the manifest.
-    pub async fn open_for_chunks(flags: &Arc<BackupFlags>, url: &str, timeline: usize) -> Result<Target> {
+    pub(crate) async fn open_for_chunks(flags: &Arc<BackupFlags>, url: &str, timeline: usize) -> Result<Target> {
         Target::open_without_keys(flags, url, TimelineChoice::Number(timeline)).await
     }
 
@@ -130,13 +130,13 @@ impl Target {
     }
 
     /// The timelines before this one, oldest first.
-    pub async fn earlier_timelines(&self) -> Result<Vec<Target>> {
+    pub(crate) async fn earlier_timelines(&self) -> Result<Vec<Target>> {
         let open = |timeline| Target::new(&self.flags, (&self.url, self.root.clone()), self.later_timelines.clone(), timeline, self.keys());
         futures::future::try_join_all((1..self.timeline).map(open)).await
     }
 
     /// Begins an empty timeline after this one, which is the newest. It has the same regional targets. Returns its number.
-    pub async fn add_timeline(&self, cluster: &str, now: Millis) -> Result<usize> {
+    pub(crate) async fn add_timeline(&self, cluster: &str, now: Millis) -> Result<usize> {
         let later = [&self.later_timelines[..], &[now]].concat();
         let mut new = Target::new(&self.flags, (&self.url, self.root.clone()), later, self.timeline + 1, self.keys()).await?;
         new.create(cluster, &self.regions().map(|(region, url)| (region.to_owned(), url.to_owned())).collect()).await?;
@@ -159,7 +159,7 @@ impl Target {
     }
 
     /// Whether a newer timeline exists by now.
-    pub async fn is_superseded(&self) -> Result<bool> {
+    pub(crate) async fn is_superseded(&self) -> Result<bool> {
         Ok(read_json::<Vec<Millis>>(&*self.root, TIMELINES_FILE).await?.len() >= self.timeline)
     }
 
@@ -215,7 +215,7 @@ impl Target {
         self.keys.lock().clone()
     }
 
-    pub async fn reload_keys(&self) -> Result<()> {
+    pub(crate) async fn reload_keys(&self) -> Result<()> {
         let keys = keys::load(&self.flags).await?;
         *self.keys.lock() = keys.into();
         Ok(())
@@ -248,7 +248,7 @@ impl Target {
     }
 
     /// Fails unless this node sees all stores as they were created for `cluster`, and has a key if the target needs one.
-    pub async fn prepare_writing(&self, cluster: &str) -> Result<()> {
+    pub(crate) async fn prepare_writing(&self, cluster: &str) -> Result<()> {
         for store in self.stores().await?.into_iter().skip(1) {
             check_cluster(&*store, &store.read(CLUSTER_FILE).await?, cluster)?;
         }
@@ -256,7 +256,7 @@ impl Target {
     }
 
     /// The same without the regional stores. The archive goes on while one of them is away.
-    pub async fn prepare_main(&self, cluster: &str) -> Result<()> {
+    pub(crate) async fn prepare_main(&self, cluster: &str) -> Result<()> {
         check_cluster(&*self.main, &self.main.read(CLUSTER_FILE).await?, cluster)?;
         match (self.is_encrypted().await?, !self.keys().is_empty()) {
             (false, true) => self.main.write(ENCRYPTED_FILE, b"Only a node with a key may write here.\n".to_vec()).await,
@@ -281,7 +281,7 @@ impl Target {
         Ok(if_present(self.main.read(ENCRYPTED_FILE).await)?.is_some())
     }
 
-    pub fn needs_key(&self) -> SqlError {
+    pub(crate) fn needs_key(&self) -> SqlError {
         let error = not_now(format!("the backups in \"{}\" are encrypted, and this node has no key", self.main.path("")));
         error.hint("Start it with --backup-key-file or --backup-key-command.")
     }

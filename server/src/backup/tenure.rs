@@ -39,7 +39,7 @@ impl Tenure {
     }
 
     /// Whether it has written a layer or failed to. Until then the error of its predecessor stays.
-    pub fn has_outcome(&self) -> bool {
+    pub(crate) fn has_outcome(&self) -> bool {
         self.written.is_some() || self.newest().is_some() || self.poll_error.is_some()
     }
 

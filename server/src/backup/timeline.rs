@@ -36,7 +36,7 @@ use super::time::Millis;
 use super::{Cluster, unavailable};
 
 /// The cluster version from which timelines have logs.
-pub(super) const SINCE: Version = Version::LARGE_CLUSTERS;
+const SINCE: Version = Version::LARGE_CLUSTERS;
 /// A writer deletes older entries after so many new ones, and keeps so many.
 const ENTRIES_KEPT: u64 = 300;
 /// How long a writer relies on the last entry that it has seen. Far fewer than [`ENTRIES_KEPT`] follow in this time.
@@ -74,7 +74,7 @@ struct EntryFile {
 }
 
 /// Tells a log from those of other targets, and from older copies of itself.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(super) struct LogPosition {
     pub id: u64,
     sequence: u64,
@@ -141,8 +141,8 @@ pub(super) struct Timeline {
     system: Arc<System>,
     /// The last entry, and when it was that.
     head: Mutex<Option<(Entry, Instant)>>,
-    /// Where the log stood when it was opened. `None` before [`SINCE`].
-    opened_at: Option<LogPosition>,
+    /// Where the log stood when it was opened.
+    opened_at: LogPosition,
     pub shared_stores: SharedStores,
 }
 
@@ -151,28 +151,20 @@ impl Timeline {
     pub async fn open(cluster: &Cluster, target: Arc<Target>) -> Result<Timeline> {
         let (system, (head, opened_at, shared_stores)) = (System::new(cluster.kv().clone()), Default::default());
         let mut timeline = Timeline { system, cluster: cluster.clone(), target, head, opened_at, shared_stores };
-        if cluster.kv().version().allows(SINCE) {
-            let head = timeline.own_head().await?;
-            *timeline.head.lock().await = Some((head, Instant::now()));
-            timeline.opened_at = Some(LogPosition { id: head.timeline, sequence: head.sequence });
-        } else if last_entry(&timeline.target).await?.is_some() && !cluster.kv().version().allows(SINCE) {
-            return Err(timeline.foreign().hint("Finish the upgrade and run meridian backup new-timeline, or use another target."));
-        }
+        let head = timeline.own_head().await?;
+        *timeline.head.get_mut() = Some((head, Instant::now()));
+        timeline.opened_at = LogPosition { id: head.timeline, sequence: head.sequence };
         Ok(timeline)
     }
 
     /// How other nodes find it.
-    pub fn place(&self) -> Option<Place> {
+    pub fn place(&self) -> Place {
         let (url, timeline) = self.target.address();
-        self.opened_at.map(|log| Place { url, timeline, log })
+        Place { url, timeline, log: self.opened_at }
     }
 
-    /// Gives its entry to a layer that has been read. Returns the cluster version for its manifest.
-    pub async fn append(&self, layer: LayerId) -> Result<Version> {
-        let version = self.cluster.kv().version().get();
-        if version < SINCE {
-            return Ok(version);
-        }
+    /// Gives its entry to a layer that has been read.
+    pub async fn append(&self, layer: LayerId) -> Result<()> {
         let mut head = self.head.lock().await;
         for _ in 0..ATTEMPTS_MAX {
             let last = match head.take().filter(|(_, seen)| seen.elapsed() < HEAD_KEPT) {
@@ -185,7 +177,7 @@ impl Timeline {
                 if next.sequence.is_multiple_of(ENTRIES_KEPT) {
                     self.delete_before(next.sequence - ENTRIES_KEPT).await;
                 }
-                return Ok(version);
+                return Ok(());
             }
         }
         Err(SqlError::new(SqlState::OBJECT_IN_USE, format!("too many backups write to \"{}\" at once", self.target.location())))
@@ -268,10 +260,6 @@ impl Timeline {
 
 /// `backup new-timeline`. It changes nothing if the cluster can continue the newest timeline. Returns the line of the result.
 pub(super) async fn begin_new(cluster: &Cluster, newest: Arc<Target>) -> Result<String> {
-    if !cluster.kv().version().allows(SINCE) {
-        let error = SqlError::unsupported(format!("a new timeline before cluster version {SINCE}"));
-        return Err(error.hint("Finish the upgrade with meridian upgrade finish."));
-    }
     newest.prepare_writing(&cluster.id).await?;
     match Timeline::open(cluster, newest.clone()).await {
         Ok(_) => return Ok(format!("this cluster continues timeline {}; nothing was changed", newest.timeline().unwrap_or(1))),

@@ -20,7 +20,7 @@ use meridian_sql::session::logical_replication::{Publisher, TextRow};
 use self::client::ReplicationClient;
 use self::json::Formatter;
 use self::output::Output;
-use self::position::{Position, knows_change_log};
+use self::position::Position;
 
 /// A batch is delivered at this size, or when no more changes have arrived.
 const BATCH_BYTES: usize = 1 << 20;
@@ -125,7 +125,7 @@ impl Consumer {
         let mut client = ReplicationClient::connect(gateway, "meridian changes").await?;
         client.query(SETTINGS).await?;
         let ChangesOptions { slot, publication, table, from, until, .. } = &self.options;
-        let records_tables = publication.is_empty() && knows_change_log(&mut client).await?;
+        let records_tables = publication.is_empty();
         if !self.has_started {
             check_publications(&mut client, publication).await?;
             self.wants_roots = check_tables(&mut client, table, publication, slot.as_deref().filter(|_| records_tables)).await?;

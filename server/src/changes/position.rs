@@ -13,16 +13,8 @@ const END: Lsn = Lsn(u64::MAX);
 #[derive(Clone, Copy)]
 pub(super) struct Position {
     given: Lsn,
-    /// `None`: it lies in the future, or the cluster has no change log.
+    /// `None`: it lies in the future.
     translated: Option<Lsn>,
-}
-
-/// Whether the server is newer than 1b53b990, and so has `TRANSLATE_POSITION` and the option `tables`.
-pub(super) async fn knows_change_log(client: &mut ReplicationClient) -> Result<bool> {
-    match client.query(&format!("TRANSLATE_POSITION {END}")).await {
-        Err(error) if error.code == SqlState::SYNTAX_ERROR => Ok(false),
-        outcome => Ok(outcome.map(|_| true)?),
-    }
 }
 
 impl Position {
@@ -30,7 +22,6 @@ impl Position {
 
     pub async fn new(client: &mut ReplicationClient, given: Lsn) -> Result<Self> {
         let translated = match client.query(&format!("TRANSLATE_POSITION {given}")).await {
-            Err(error) if error.code == SqlState::SYNTAX_ERROR => None,
             // It is older than all versions.
             Err(error) if error.code == SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE => Some(Lsn(1)),
             outcome => outcome?.concat().pop().flatten().map(|text| text.parse()).transpose()?,

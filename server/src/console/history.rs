@@ -25,7 +25,7 @@ impl Latencies {
     }
 
     /// The quantile in milliseconds, interpolated within its bucket; `None` without observations.
-    pub fn quantile_ms(&self, quantile: f64) -> Option<f64> {
+    pub(crate) fn quantile_ms(&self, quantile: f64) -> Option<f64> {
         let mut rank = quantile * self.0.iter().map(|bucket| bucket.2 as f64).sum::<f64>();
         for &(lower, upper, count) in &self.0 {
             let (lower, upper, count) = (lower as f64, upper as f64, count as f64);
@@ -76,7 +76,7 @@ impl History {
     }
 
     /// The time of the newest sample, or 0.
-    pub fn newest_time(&self) -> u64 {
+    pub(crate) fn newest_time(&self) -> u64 {
         self.newest().map_or(0, |sample| sample.time)
     }
 

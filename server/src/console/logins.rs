@@ -107,7 +107,7 @@ impl Logins {
     }
 
     /// Removes expired sessions, and applies changes of roles to the others. Never returns.
-    pub async fn follow_roles(self: Arc<Self>, database: Arc<Database>) {
+    pub(crate) async fn follow_roles(self: Arc<Self>, database: Arc<Database>) {
         loop {
             tokio::time::sleep(ROLE_CHECK_INTERVAL).await;
             for user in self.remove_expired() {

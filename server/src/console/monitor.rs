@@ -4,7 +4,7 @@
 //! and a restarted node gets the peers' history back. In a large cluster it asks only the next few by id, and all of them whenever a health page
 //! refreshes. The duration of the call is the measured round trip.
 //!
-//! A message is [`MESSAGE_TAG`] followed by JSON, on `Service::Sql`. Nodes send it only from cluster version 8.
+//! A message is [`MESSAGE_TAG`] followed by JSON, on `Service::Sql`.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -17,7 +17,6 @@ use meridian_clock::thresholds::FULL_MESH_NODES;
 use meridian_replication::api::{NodeId, RangeHost as _};
 use meridian_replication::registry::Health;
 use meridian_replication::transport::{Handler, Service, TrafficClass, Transport};
-use meridian_storage::Version;
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -136,9 +135,7 @@ impl Monitor {
         let (here, members) = (self.node.id(), self.node.registry.statuses());
         let mut peers: Vec<NodeId> = members.iter().filter(|m| m.id != here && m.health == Health::Live).map(|m| m.id).collect();
         peers.sort_by_key(|peer| (*peer < here, *peer));
-        if self.transport.version().allows(Version::GATEWAY_LEASES) {
-            join_all(peers.iter().take(most).map(|peer| self.ask(*peer))).await;
-        }
+        join_all(peers.iter().take(most).map(|peer| self.ask(*peer))).await;
         let (report, expired) = (self.own_report(), self.now().saturating_sub(HISTORY_SECONDS));
         let mut observed = self.observed.lock();
         observed.retain(|id, node| node.history.newest_time() > expired || members.iter().any(|member| member.id == *id));
@@ -147,7 +144,7 @@ impl Monitor {
     }
 
     /// Reads what is known of the nodes.
-    pub fn with_observed<T>(&self, read: impl FnOnce(&BTreeMap<NodeId, Observed>) -> T) -> T {
+    pub(crate) fn with_observed<T>(&self, read: impl FnOnce(&BTreeMap<NodeId, Observed>) -> T) -> T {
         read(&self.observed.lock())
     }
 

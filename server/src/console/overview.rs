@@ -57,7 +57,7 @@ pub(super) struct NodeView {
     pub p99_ms: Option<f64>,
     /// The mean duration of recent syncs, or that of the latest one if the disk is impaired or stalls.
     pub sync_ms: Option<f64>,
-    /// `None` for a node that is not up, and for peers before cluster version 8.
+    /// `None` for a node that is not up.
     pub report: Option<Report>,
 }
 

@@ -50,7 +50,7 @@ impl Archive {
     }
 
     /// Fails if it cannot restore `at`.
-    pub fn chain_to(&self, at: Timestamp) -> Result<Chain> {
+    pub(crate) fn chain_to(&self, at: Timestamp) -> Result<Chain> {
         Ok(Chain::to(&self.listing, at, &SpanSet::all())?)
     }
 

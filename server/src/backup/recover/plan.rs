@@ -79,7 +79,7 @@ impl Plan {
     }
 
     /// The parts from `origin`, with neighbours joined.
-    pub fn spans_from(&self, origin: Origin) -> Vec<Span> {
+    pub(crate) fn spans_from(&self, origin: Origin) -> Vec<Span> {
         let mut spans: Vec<Span> = Vec::new();
         for (span, _) in self.parts.iter().filter(|(_, from)| *from == origin) {
             match spans.last_mut().filter(|last| last.end == span.start) {

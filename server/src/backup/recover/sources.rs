@@ -51,7 +51,7 @@ impl<'a> Sources<'a> {
     }
 
     /// Where the backup writes each key, if these regions have a target. The metadata must have been fetched.
-    pub fn destinations(&self, regions: Vec<String>) -> Result<Destinations> {
+    pub(crate) fn destinations(&self, regions: Vec<String>) -> Result<Destinations> {
         let (rules, notes) = (self.rows(&span_config_rows())?, self.rows(&garbage_notes())?);
         let dropped = notes.iter().filter_map(|note| garbage_span(&note.key));
         Ok(Destinations::new(&rules, dropped, &Stores::of_regions(regions), &Locality(Vec::new())))

@@ -40,7 +40,7 @@ impl Survivor {
     }
 
     /// How far the range with this key is complete here; `None` without a replica.
-    pub fn closed_at(&self, key: &[u8]) -> Option<Timestamp> {
+    pub(crate) fn closed_at(&self, key: &[u8]) -> Option<Timestamp> {
         let range = self.ranges[..self.ranges.partition_point(|range| range.span.start[..] <= *key)].last()?;
         (range.span.contains(key) && range.closed > Timestamp::ZERO).then_some(range.closed)
     }

@@ -54,7 +54,7 @@ impl BucketConfig {
     }
 
     /// Whether the endpoint is reached without TLS.
-    pub fn is_plain_http(&self) -> bool {
+    pub(crate) fn is_plain_http(&self) -> bool {
         self.get(ENDPOINT).is_some_and(|url| url.starts_with("http://"))
     }
 

@@ -90,8 +90,7 @@ function showNodes({ root, signal }, summary) {
     summary.set("nodes", problems);
     const stateOf = (/** @type {NodeView} */ node) => nodeState(node, problems);
     map.show(regionMap(cluster, stateOf));
-    const isUpgrading = cluster.nodes.some((node) => node.reachability === "up" && !node.report) && cluster.active_version < cluster.newest_version;
-    nodes.show(nodeTable(cluster.nodes, stateOf), isUpgrading && note("Other nodes report their figures once the upgrade is finished."));
+    nodes.show(nodeTable(cluster.nodes, stateOf));
   }
 
   poll(signal, OVERVIEW_PAUSE_MS, refresh, (error) => {
