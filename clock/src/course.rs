@@ -241,7 +241,7 @@ impl Course {
     }
 
     /// Whether what was seen changes nothing but the time of the next look.
-    pub fn is_kept_by(&mut self, monotonic: u64, look: Option<&Look>) -> bool {
+    pub(crate) fn is_kept_by(&mut self, monotonic: u64, look: Option<&Look>) -> bool {
         let Some(look) = look else {
             (self.looked, self.next) = (monotonic, monotonic + LOOK_EVERY);
             return self.footing == Footing::Failing;
@@ -256,7 +256,7 @@ impl Course {
     }
 
     /// Takes a look into account, or its failure: from `monotonic` on another stretch may hold.
-    pub fn steer(&mut self, monotonic: u64, look: Option<&Look>) -> Option<Event> {
+    pub(crate) fn steer(&mut self, monotonic: u64, look: Option<&Look>) -> Option<Event> {
         let since = monotonic.saturating_sub(self.looked);
         (self.looked, self.next) = (monotonic, monotonic + LOOK_EVERY);
         let Some(look) = look else {
@@ -287,7 +287,7 @@ impl Course {
     }
 
     /// What this node's time was when its host's clock last showed `host`.
-    pub fn at_host(&self, host: u64) -> u64 {
+    pub(crate) fn at_host(&self, host: u64) -> u64 {
         let moment = |passage: &Passage| i128::from(host) - i128::from(passage.offset);
         let covers = |passage: &&Passage| moment(passage) >= i128::from(passage.from);
         let Some(passage) = self.passages.iter().rev().find(covers).or(self.passages.front()) else { return host };

@@ -89,7 +89,7 @@ impl ManualClock {
     }
 
     /// Makes reads fail as an undisciplined kernel's do, or work again.
-    pub fn set_failing(&self, failing: bool) {
+    pub(crate) fn set_failing(&self, failing: bool) {
         self.failing.store(failing, Ordering::SeqCst);
     }
 }
@@ -139,7 +139,7 @@ impl SimulatedClock {
     }
 
     /// True simulated time, which no node can see.
-    pub fn true_unix_nanos(&self) -> u64 {
+    pub(crate) fn true_unix_nanos(&self) -> u64 {
         self.base_unix_nanos.saturating_add(saturating_nanos(self.origin.elapsed()))
     }
 
@@ -159,7 +159,7 @@ impl SimulatedClock {
     }
 
     /// Makes reads fail as an undisciplined kernel's do, or work again.
-    pub fn set_failing(&self, failing: bool) {
+    pub(crate) fn set_failing(&self, failing: bool) {
         self.failing.store(failing, Ordering::SeqCst);
     }
 }

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 /// Longest that a poll may work, in processor time: 10 ms. Code that is not optimised takes about ten times as long for the same, and is to be told from code that is
 /// slow for its users.
-pub const POLL_CPU_MAX: Duration = Duration::from_millis(if cfg!(unoptimised) { 100 } else { 10 });
+pub(crate) const POLL_CPU_MAX: Duration = Duration::from_millis(if cfg!(unoptimised) { 100 } else { 10 });
 
 /// The message of each report: what tests look for in a node's log.
 pub const HELD: &str = "a task held a thread that others need";
@@ -40,7 +40,7 @@ pub fn working_on(_what: &str) {
 }
 
 /// Exempts this thread for as long as it lives: what runs here keeps nobody waiting.
-pub fn this_thread_is_nobody_elses() {
+pub(crate) fn this_thread_is_nobody_elses() {
     #[cfg(debug_assertions)]
     watching::exempt();
 }

@@ -147,7 +147,7 @@ impl Steady {
     }
 
     /// What this node's time was when its host's clock last showed `host`.
-    pub fn at_host(&self, host: u64) -> u64 {
+    pub(crate) fn at_host(&self, host: u64) -> u64 {
         self.course.lock().at_host(host)
     }
 
@@ -162,7 +162,7 @@ impl Steady {
     }
 
     /// The mark that the store must be given now, if any.
-    pub fn mark_due(&self, source: &dyn PhysicalClock) -> Option<Mark> {
+    pub(crate) fn mark_due(&self, source: &dyn PhysicalClock) -> Option<Mark> {
         let hurries = {
             let mut course = self.course.lock();
             // What is written now must hold for whatever comes after.
@@ -175,7 +175,7 @@ impl Steady {
     }
 
     /// What became of it.
-    pub fn mark_written(&self, source: &dyn PhysicalClock, mark: Mark, done: bool) {
+    pub(crate) fn mark_written(&self, source: &dyn PhysicalClock, mark: Mark, done: bool) {
         self.marks.lock().written(mark, done, source.monotonic().unwrap_or_default());
         if done {
             self.course.lock().may_hurry = mark.hurries;

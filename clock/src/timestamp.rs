@@ -16,9 +16,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 /// Milliseconds between the Unix epoch and the epoch of `hlc-gen` (2024-01-01T00:00:00Z).
-pub const EPOCH_UNIX_MILLIS: u64 = 1_704_067_200_000;
+pub(crate) const EPOCH_UNIX_MILLIS: u64 = 1_704_067_200_000;
 /// Bits below the millisecond.
-pub const LOGICAL_BITS: u32 = 22;
+pub(crate) const LOGICAL_BITS: u32 = 22;
 
 /// A hybrid logical timestamp. `Ord` is the order of time; equal only if identical.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]

@@ -49,7 +49,7 @@ pub fn address_key(end: &[u8]) -> Key {
 }
 
 /// The span of addresses to search for the range of `key`: its first entry is the answer.
-pub fn lookup_span(key: &[u8]) -> Span {
+pub(crate) fn lookup_span(key: &[u8]) -> Span {
     let mut start = BytesMut::with_capacity(2 + key.len());
     start.put_u8(META_PREFIX);
     start.put_slice(key);
@@ -61,7 +61,7 @@ pub fn lookup_span(key: &[u8]) -> Span {
 const LAST_ROOT_KEY: &[u8] = &[META_PREFIX, CLUSTER_PREFIX];
 
 /// Whether `key` is an address or lies before them. Its range is the first one, or has its address there.
-pub fn in_first_range(key: &[u8]) -> bool {
+pub(crate) fn in_first_range(key: &[u8]) -> bool {
     key.first().is_none_or(|first| *first <= META_PREFIX)
 }
 
@@ -103,7 +103,7 @@ impl AddressPublisher {
     }
 
     /// How many descriptors wait.
-    pub fn backlog(&self) -> usize {
+    pub(crate) fn backlog(&self) -> usize {
         self.queue.lock().len() + self.taken.load(std::sync::atomic::Ordering::Relaxed)
     }
 

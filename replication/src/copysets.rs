@@ -70,14 +70,14 @@ impl Copysets {
     }
 
     /// How many copysets these nodes form: none, or at least two.
-    pub fn count_for(nodes: &[(NodeId, &Locality)]) -> usize {
+    pub(crate) fn count_for(nodes: &[(NodeId, &Locality)]) -> usize {
         let regions: BTreeSet<Option<&str>> = nodes.iter().map(|(_, locality)| locality.tier("region")).collect();
         let count = nodes.len() / COPYSET_NODES.get().max(NODES_PER_REGION * regions.len());
         if count < 2 { 0 } else { count }
     }
 
     /// The copysets of `nodes`, with few changes to these. No two differ by more than one node in any place.
-    pub fn reassigned(&self, nodes: &[(NodeId, &Locality)]) -> Copysets {
+    pub(crate) fn reassigned(&self, nodes: &[(NodeId, &Locality)]) -> Copysets {
         let sets = Self::count_for(nodes);
         if sets == 0 {
             return Copysets::default();

@@ -19,13 +19,13 @@ const STORE_ENTRIES: [&str; 7] = ["rocks", "spill", "STORE", "WITNESS", "DAMAGED
 
 /// From now on this process creates files and directories for their owner only.
 #[allow(unsafe_code)]
-pub fn create_files_for_owner_only() {
+pub(crate) fn create_files_for_owner_only() {
     // SAFETY: `umask` sets a number of the process and cannot fail.
     unsafe { libc::umask(0o077) };
 }
 
 /// Restricts a data directory, and the store in it, to their owner. Other files in the directory keep their modes.
-pub fn restrict_store(dir: &Path) {
+pub(crate) fn restrict_store(dir: &Path) {
     let restrict_all = || -> io::Result<()> {
         for entry in fs::read_dir(dir)? {
             let entry = entry?;
@@ -42,14 +42,14 @@ pub fn restrict_store(dir: &Path) {
 }
 
 /// Restricts a regular file to its owner. Devices and pipes, such as `/dev/stdout`, keep their modes.
-pub fn restrict_file(path: &Path) {
+pub(crate) fn restrict_file(path: &Path) {
     if path.is_file() {
         warn(path, restrict(path));
     }
 }
 
 /// Restricts a private key that every user can read. A key that only its group can read keeps its mode: root may own it and share it that way.
-pub fn restrict_key(path: &Path) {
+pub(crate) fn restrict_key(path: &Path) {
     if fs::metadata(path).is_ok_and(|metadata| metadata.permissions().mode() & OTHERS != 0) {
         restrict_file(path);
     }

@@ -98,7 +98,7 @@ impl RowWriter {
     }
 
     /// The finished row; the writer starts anew with its buffer, for loops.
-    pub fn finish_and_reset(&mut self) -> Vec<u8> {
+    pub(crate) fn finish_and_reset(&mut self) -> Vec<u8> {
         self.last = 0;
         let capacity = self.out.len();
         std::mem::replace(&mut self.out, Vec::with_capacity(capacity))

@@ -44,7 +44,7 @@ pub fn started(attempt: AttemptId) -> Timestamp {
 }
 
 /// Whether `a` is the better victim of a deadlock than `b`: the younger one, ties broken by id.
-pub fn younger(a: AttemptId, b: AttemptId) -> bool {
+pub(crate) fn younger(a: AttemptId, b: AttemptId) -> bool {
     (started(a), a) > (started(b), b)
 }
 

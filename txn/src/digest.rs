@@ -29,7 +29,7 @@ pub enum Columns {
 pub type Digest = u128;
 
 /// In the place of a digest: nothing at all may have been written there since. What has been read is not known any more.
-pub const UNTOUCHED: Digest = Digest::MAX;
+pub(crate) const UNTOUCHED: Digest = Digest::MAX;
 
 /// An incremental digest.
 #[derive(Clone, Debug)]

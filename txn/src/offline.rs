@@ -50,7 +50,7 @@ impl<'a> Replica<'a> {
 }
 
 /// [`resolve_intents_with`] for stores whose closed timestamps are not known.
-pub fn resolve_intents<'a>(
+pub(crate) fn resolve_intents<'a>(
     store: &dyn Engine,
     span: &Span,
     until: Timestamp,

@@ -427,7 +427,7 @@ impl Request {
     }
 
     /// Whether the leaseholder may have to wait for another client: such a call gets a long deadline.
-    pub fn may_wait_for_locks(&self) -> bool {
+    pub(crate) fn may_wait_for_locks(&self) -> bool {
         match self.bare() {
             Request::Get { gets } => gets.iter().any(|g| g.lock.is_some()),
             Request::Scan(scan) => scan.lock.is_some(),
@@ -602,7 +602,7 @@ impl From<meridian_storage::StorageError> for Refusal {
 }
 
 /// How a disk error looks to a transaction.
-pub fn storage_error(error: meridian_storage::StorageError) -> KvError {
+pub(crate) fn storage_error(error: meridian_storage::StorageError) -> KvError {
     use meridian_storage::StorageError;
     match error {
         StorageError::DiskFull(m) => KvError::DiskFull(m),
@@ -685,10 +685,10 @@ pub enum Relayed {
 
 /// C11: how far above the timestamp that it names a one-phase request may commit. A commit that is pushed further takes a second round. A commit whose
 /// answer was lost waits at most so long before its client hears of a refusal. All nodes must agree on it.
-pub const ONE_PHASE_REACH: Duration = Duration::from_secs(1);
+pub(crate) const ONE_PHASE_REACH: Duration = Duration::from_secs(1);
 
 /// How strong a lock a landing write needs if its transaction holds none.
-pub const LANDING_LOCK: Locking = Locking { strength: LockStrength::Update, wait: LockWait::Block(None) };
+pub(crate) const LANDING_LOCK: Locking = Locking { strength: LockStrength::Update, wait: LockWait::Block(None) };
 
 #[cfg(test)]
 mod tests {

@@ -109,7 +109,7 @@ pub fn plot(series: &[Series], ticks: &Ticks, across: &str, up: &str, log: bool)
 
 /// Horizontal bars on a logarithmic axis from 1/32 to 32, with a line at 1: what is right of it is better. The whole of an SVG file; `key` names the
 /// colours.
-pub fn bars(title: &str, bars: &[Bar], key: &[&str]) -> String {
+pub(crate) fn bars(title: &str, bars: &[Bar], key: &[&str]) -> String {
     const ROW: f64 = 22.0;
     const LEFT: f64 = 330.0;
     const TOP: f64 = 64.0;

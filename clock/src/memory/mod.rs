@@ -18,7 +18,7 @@ use std::time::Duration;
 /// Charges are multiples of this, rounded down.
 pub const GRANULE_BYTES: usize = 256 << 10;
 /// A statement waits in the queue for at most this long. Then it runs, and fails if it needs memory that is not there.
-pub const QUEUE_WAIT_MAX: Duration = Duration::from_secs(5);
+pub(crate) const QUEUE_WAIT_MAX: Duration = Duration::from_secs(5);
 /// How often the head of the queue checks for room, and the time between two admissions.
 const QUEUE_POLL: Duration = Duration::from_millis(10);
 

@@ -20,7 +20,7 @@ use std::time::{Duration, Instant, SystemTime};
 pub use context::{SpanContext, TraceParent};
 
 /// The most spans that one statement, or one request from another node, records. Further ones are counted as dropped.
-pub const SPANS_PER_REQUEST_MAX: u64 = 1000;
+pub(crate) const SPANS_PER_REQUEST_MAX: u64 = 1000;
 
 /// Receives the spans of this process.
 pub trait Exporter: Send + Sync {

@@ -174,7 +174,7 @@ impl Stores {
     }
 
     /// Accounts for an action that the leaseholder `us` is about to carry out.
-    pub fn foresee(&mut self, action: Action, range: Footprint, us: NodeId) {
+    pub(crate) fn foresee(&mut self, action: Action, range: Footprint, us: NodeId) {
         if let Action::TransferLease { to, .. } = action {
             for (node, sign) in [(to, 1), (us, -1)] {
                 if let Some(usage) = self.by_node.get_mut(&node) {
@@ -191,7 +191,7 @@ impl Stores {
     }
 
     /// Hashes what decisions depend on, so coarsely that a few writes change nothing.
-    pub fn hash_coarsely(&self, hasher: &mut impl Hasher) {
+    pub(crate) fn hash_coarsely(&self, hasher: &mut impl Hasher) {
         let magnitude = |bytes: u64| ((bytes as f64).max(MEAN_BYTES_MIN).log2() * 16.0) as u32;
         for (node, usage) in &self.by_node {
             let limits = (self.has_spare_room(*node, Footprint::default()), self.is_nearly_full(*node), self.is_full(*node));

@@ -68,17 +68,17 @@ pub struct Afar {
 
 impl Afar {
     /// Worth a lease move from `there`.
-    pub fn clearly_below(self, there: Afar) -> bool {
+    pub(crate) fn clearly_below(self, there: Afar) -> bool {
         self.below(there, |few, many| 2 * few + MANY <= many)
     }
 
     /// Worth the move of a replica, if that holds against every voter's `there`.
-    pub fn worth_a_copy(self, there: Afar) -> bool {
+    pub(crate) fn worth_a_copy(self, there: Afar) -> bool {
         self.below(there, |few, many| 2 * few + COPY <= many)
     }
 
     /// Nearly worth a lease move: what chance may make of [`Afar::clearly_below`].
-    pub fn nearly_below(self, there: Afar) -> bool {
+    pub(crate) fn nearly_below(self, there: Afar) -> bool {
         self.below(there, |few, many| few + few / 4 + MANY / 2 <= many)
     }
 
@@ -167,7 +167,7 @@ impl Workload {
     }
 
     /// Takes in what gateways have reported of the groups of ranges.
-    pub fn note_groups(&mut self, reported: Vec<((RangeId, NodeId), u64)>) {
+    pub(crate) fn note_groups(&mut self, reported: Vec<((RangeId, NodeId), u64)>) {
         for ((range, gateway), count) in reported {
             if let Some(recent) = self.ranges.get_mut(&range) {
                 *recent.group.entry(gateway).or_default() += count as f64;
@@ -177,7 +177,7 @@ impl Workload {
 
     /// The demand that placement follows. A gateway that dominates the range counts with its requests to the whole group, or with those of the last minute
     /// once they are worth a copy.
-    pub fn with_group(&self, range: RangeId, us: NodeId) -> Option<Demand> {
+    pub(crate) fn with_group(&self, range: RangeId, us: NodeId) -> Option<Demand> {
         let mut demand = self.of(range)?;
         let Some(recent) = self.ranges.get(&range) else { return Some(demand) };
         let lasting = recent.long_term.iter().filter(|(_, count)| **count >= COPY as f64);

@@ -63,7 +63,7 @@ impl<'a> Wanted<'a> {
     }
 
     /// The best places for the lease that there are among `places`: those that meet the first wish that any of them meets; all, if none does.
-    pub fn lease_places(&self, places: &[&Locality]) -> Vec<bool> {
+    pub(crate) fn lease_places(&self, places: &[&Locality]) -> Vec<bool> {
         let met = |wish: &Vec<Constraint>| places.iter().map(|place| meets(wish, place)).collect::<Vec<bool>>();
         self.wish.leases.iter().map(met).find(|met| met.contains(&true)).unwrap_or_else(|| vec![true; places.len()])
     }

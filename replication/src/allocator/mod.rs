@@ -176,7 +176,7 @@ impl From<Action> for Decision {
 
 /// The next step for `range`, whose lease `us` holds. `nodes` by id. `wish`: what a table wants of it. `demand`: what the range is asked for; as long as that is not known, the
 /// lease stays.
-pub fn next_action(
+pub(crate) fn next_action(
     range: &RangeDescriptor,
     nodes: &[Candidate],
     policy: &Policy,
@@ -225,7 +225,7 @@ pub(crate) fn decide(
 }
 
 /// How many voters a range can have on so many nodes: as many as wanted, else the next lower odd number (an even one survives no more).
-pub fn attainable(wanted: usize, nodes: usize) -> usize {
+pub(crate) fn attainable(wanted: usize, nodes: usize) -> usize {
     let most = wanted.min(nodes);
     if most < wanted && most.is_multiple_of(2) { most.saturating_sub(1) } else { most }
 }

@@ -54,7 +54,7 @@ impl Budget {
     }
 
     /// Adds up to `most` moves for balance, of replicas and of leases each.
-    pub fn with_balance(mut self, nodes: &[Candidate], us: NodeId, most: u64, chance: f64) -> Self {
+    pub(crate) fn with_balance(mut self, nodes: &[Candidate], us: NodeId, most: u64, chance: f64) -> Self {
         let live = || nodes.iter().filter(|node| node.health == Health::Live);
         (self.live_nodes, self.chance, self.replica_moves) = (live().count() as u64, chance, (most, 0));
         self.index_lease_moves = (most, 0);

@@ -36,7 +36,7 @@ impl Forecast {
     }
 
     /// Accounts for a step on a range that is asked for so many `requests` a second.
-    pub fn foresee(&mut self, planned: &Planned, requests: u64) {
+    pub(crate) fn foresee(&mut self, planned: &Planned, requests: u64) {
         let Step::Place(action) = planned.step else { return };
         self.stores.foresee(action, planned.footprint, self.us);
         let (add, remove) = action.changed_nodes();

@@ -18,12 +18,12 @@ pub(super) struct RemovalGate {
 }
 
 impl RemovalGate {
-    pub fn begin_read(&mut self) {
+    pub(crate) fn begin_read(&mut self) {
         self.reads_begun += 1;
     }
 
     /// The latest read has succeeded, and decisions use its result. Returns whether a removal has waited for it.
-    pub fn finish_read(&mut self) -> bool {
+    pub(crate) fn finish_read(&mut self) -> bool {
         let before = std::mem::replace(&mut self.last_applied, self.reads_begun);
         self.pending.values().any(|(_, seen)| (before..self.last_applied).contains(seen))
     }

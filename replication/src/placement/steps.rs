@@ -36,7 +36,7 @@ pub(super) struct Planned {
 
 impl Planned {
     /// Whether it sends a snapshot that takes long.
-    pub fn is_large_copy(&self) -> bool {
+    pub(crate) fn is_large_copy(&self) -> bool {
         self.footprint.bytes > SMALL_RANGE_BYTES && matches!(self.step, Step::Place(action) if action.changed_nodes().0.is_some())
     }
 }
@@ -68,7 +68,7 @@ impl Running {
         self.0.lock().is_empty()
     }
 
-    pub fn large_copies(&self) -> usize {
+    pub(crate) fn large_copies(&self) -> usize {
         self.0.lock().values().filter(|planned| planned.is_large_copy()).count()
     }
 }

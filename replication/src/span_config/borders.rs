@@ -20,6 +20,6 @@ pub fn border_rows(span: &Span) -> Span {
 }
 
 /// The border that a row is about.
-pub fn border_of(row: &Key) -> Key {
+pub(crate) fn border_of(row: &Key) -> Key {
     row.slice(border_key(&[]).len().min(row.len())..)
 }

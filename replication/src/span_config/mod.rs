@@ -143,7 +143,7 @@ impl SpanConfig {
     }
 
     /// Whether `other` wants the same of its ranges, so that no border is needed between the two.
-    pub fn wants_as(&self, other: &SpanConfig) -> bool {
+    pub(crate) fn wants_as(&self, other: &SpanConfig) -> bool {
         let SpanConfig { end: _, voters, replicas, placed, voters_placed, leases, closed_ahead, range_mib, versions_kept } = self;
         (*voters, *replicas, *closed_ahead) == (other.voters, other.replicas, other.closed_ahead)
             && (*range_mib, *versions_kept) == (other.range_mib, other.versions_kept)

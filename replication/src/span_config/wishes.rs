@@ -39,7 +39,7 @@ impl Wishes {
     }
 
     /// The same, and borders as they stand in [`super::borders::border_rows`].
-    pub fn with_borders(mut self, rows: &[(Key, Bytes)]) -> Self {
+    pub(crate) fn with_borders(mut self, rows: &[(Key, Bytes)]) -> Self {
         self.borders = rows.iter().map(|(row, _)| border_of(row)).collect();
         self
     }
@@ -55,7 +55,7 @@ impl Wishes {
     }
 
     /// Whether a range has to begin at `key`.
-    pub fn wants_border(&self, key: &Key) -> bool {
+    pub(crate) fn wants_border(&self, key: &Key) -> bool {
         self.borders.contains(key) || !self.below(key).wants_as(self.at(key))
     }
 
@@ -84,7 +84,7 @@ impl Wishes {
 
     /// Where a range of `span` is to be split, since different things are wanted on both sides, or since somebody has asked for it: of several such borders the middle one, so that the halves go on side by
     /// side.
-    pub fn border_in(&self, span: &Span) -> Option<Key> {
+    pub(crate) fn border_in(&self, span: &Span) -> Option<Key> {
         let inside = (Bound::Excluded(&span.start[..]), Bound::Excluded(&span.end[..]));
         if span.start >= span.end {
             return None;

@@ -92,7 +92,7 @@ impl Detector {
     }
 
     /// 0 unless the disk is impaired. Then it counts from 1, and followers make one failover attempt for each value.
-    pub fn failover_round(&self) -> u32 {
+    pub(crate) fn failover_round(&self) -> u32 {
         if self.state == DiskState::Impaired { 1 + self.age / ROUND_SAMPLES } else { 0 }
     }
 }

@@ -160,7 +160,7 @@ impl ReplicaHandle {
     }
 
     /// This replica's id.
-    pub fn replica_id(&self) -> ReplicaId {
+    pub(crate) fn replica_id(&self) -> ReplicaId {
         self.replica
     }
 

@@ -73,13 +73,13 @@ impl Heat {
     }
 
     /// Notes, at a look, whether the range is asked for more than `little` a second.
-    pub fn note_calm(&self, little: u64) {
+    pub(crate) fn note_calm(&self, little: u64) {
         let mut calm = self.calm.lock();
         *calm = if self.rate() > little { None } else { calm.or_else(|| Some(Instant::now())) };
     }
 
     /// For how long it has been asked for little.
-    pub fn calm_for(&self) -> Duration {
+    pub(crate) fn calm_for(&self) -> Duration {
         self.calm.lock().map_or(Duration::ZERO, |since| since.elapsed())
     }
 

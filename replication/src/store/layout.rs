@@ -86,14 +86,14 @@ impl StoreKey {
 }
 
 /// How far promises of this node may reach; zero if they never reached beyond the ordinary.
-pub fn read_reach(reader: &dyn Reader) -> Result<Duration, StorageError> {
+pub(crate) fn read_reach(reader: &dyn Reader) -> Result<Duration, StorageError> {
     let Some(bytes) = reader.get(Space::Log, &StoreKey::PromiseReach.key())? else { return Ok(Duration::ZERO) };
     let micros = bytes.as_ref().try_into().map(u64::from_be_bytes);
     micros.map(Duration::from_micros).map_err(|_| StorageError::Corruption("the reach of promises is malformed".into()))
 }
 
 /// Writes it.
-pub fn put_reach(batch: &mut Batch, reach: Duration) {
+pub(crate) fn put_reach(batch: &mut Batch, reach: Duration) {
     let micros = u64::try_from(reach.as_micros()).unwrap_or(u64::MAX);
     batch.put(Space::Log, StoreKey::PromiseReach.key(), Bytes::copy_from_slice(&micros.to_be_bytes()));
 }

@@ -46,7 +46,7 @@ impl CatchUps {
         self.waiting.iter_mut().filter(|one| one.replica == replica).for_each(|one| one.progressed = Instant::now());
     }
 
-    pub fn note_snapshot(&mut self, replica: ReplicaId, outcome: Outcome) {
+    pub(crate) fn note_snapshot(&mut self, replica: ReplicaId, outcome: Outcome) {
         match outcome {
             Outcome::Delivered | Outcome::Busy => self.note_progress(replica),
             Outcome::Failed => self.waiting.iter_mut().filter(|one| one.replica == replica).for_each(|one| one.failed_snapshots += 1),

@@ -112,7 +112,7 @@ use context::{RangeIds, ReplicaMap};
 use worker::{Internal, Request, Worker, WorkerMessage, WorkerSender};
 
 /// The ranges that a new cluster begins with, one replica each: addressing, cluster state, tables.
-pub fn first_ranges(node: NodeId) -> Vec<RangeDescriptor> {
+pub(crate) fn first_ranges(node: NodeId) -> Vec<RangeDescriptor> {
     let spans = [
         Span::new(Bytes::from_static(KEY_MIN), Bytes::from_static(&[CLUSTER_PREFIX])),
         Span::new(Bytes::from_static(&[CLUSTER_PREFIX]), Bytes::from_static(&[TABLE_PREFIX])),

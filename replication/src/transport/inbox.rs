@@ -42,7 +42,7 @@ pub(crate) struct Stamp {
 
 impl Stamp {
     /// The stamp of a process that may belong to another cluster: its version teaches nothing.
-    pub fn of_stranger(self) -> Self {
+    pub(crate) fn of_stranger(self) -> Self {
         Stamp { version: Version::OLDEST, ..self }
     }
 }
@@ -182,7 +182,7 @@ impl Inbox {
     }
 
     /// Whether something of `from` was refused lately because its clock reads too far ahead of ours.
-    pub fn refused_lately(&self, from: NodeId) -> bool {
+    pub(crate) fn refused_lately(&self, from: NodeId) -> bool {
         self.refused.lock().get(&from).is_some_and(|at| at.elapsed() < REFUSAL_MEMORY)
     }
 
@@ -256,7 +256,7 @@ impl Pending {
     }
 
     /// Ends all calls without an answer.
-    pub fn fail_all(&self, error: &TransportError) {
+    pub(crate) fn fail_all(&self, error: &TransportError) {
         let calls = std::mem::take(&mut *self.calls.lock());
         for (_, sender) in calls {
             let _ = sender.send(Err(error.clone()));

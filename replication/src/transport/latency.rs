@@ -50,7 +50,7 @@ impl LatencyMatrix {
     }
 
     /// The delay of one direction.
-    pub fn one_way(&self, from: &str, to: &str) -> Duration {
+    pub(crate) fn one_way(&self, from: &str, to: &str) -> Duration {
         self.round_trip(from, to) / 2
     }
 

@@ -29,7 +29,7 @@ pub use latency::{LatencyMatrix, LatencyMatrixError, ROUND_TRIP_MAX};
 pub const NOBODY: NodeId = NodeId(0);
 
 /// How a refusal begins that a node of one cluster gets from a node of another.
-pub const OTHER_CLUSTER: &str = "it belongs to another cluster";
+pub(crate) const OTHER_CLUSTER: &str = "it belongs to another cluster";
 /// The reason of [`TransportError::Refused`] if the call's handler has panicked.
 const HANDLER_PANICKED: &str = "the request's handler panicked; that node's log has the details";
 
@@ -92,7 +92,7 @@ fn peer(node: &NodeId) -> String {
 
 impl TransportError {
     /// Whether the other side belongs to another cluster than this node.
-    pub fn is_other_cluster(&self) -> bool {
+    pub(crate) fn is_other_cluster(&self) -> bool {
         matches!(self, TransportError::Refused(_, reason) if reason.starts_with(OTHER_CLUSTER))
     }
 

@@ -40,7 +40,7 @@ fn home(name: &str) -> Option<PathBuf> {
 }
 
 /// What the configuration does not say is as the environment has it.
-pub fn fill_from_environment(config: &mut Config) -> Result<(), String> {
+pub(crate) fn fill_from_environment(config: &mut Config) -> Result<(), String> {
     for (name, word) in VARIABLES {
         if let Some(value) = variable(name) {
             fill(config, word, &value).map_err(|error| format!("{name}: {error}"))?;
@@ -127,7 +127,7 @@ fn service_in(text: &str, name: &str) -> Result<Option<Vec<(String, String)>>, u
 }
 
 /// Takes the password from a file, if there is none yet. `file`: the one that `passfile` names.
-pub fn fill_from_password_file(config: &mut Config, file: Option<&str>) {
+pub(crate) fn fill_from_password_file(config: &mut Config, file: Option<&str>) {
     let Some(path) = file.map(PathBuf::from).or_else(|| home(".pgpass")).filter(|_| config.get_password().is_none()) else { return };
     let Some(text) = private_text(&path) else { return };
     let host = match (config.get_hosts().first(), config.get_hostaddrs().first()) {

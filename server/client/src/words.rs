@@ -50,7 +50,7 @@ pub struct Words(BTreeMap<&'static str, String>);
 
 impl Words {
     /// A connection string without these words, and those.
-    pub fn taken_from(text: &str) -> Result<(String, Self), String> {
+    pub(crate) fn taken_from(text: &str) -> Result<(String, Self), String> {
         let mut words = Words::default();
         if text.starts_with("postgres://") || text.starts_with("postgresql://") {
             let Some((before, query)) = text.split_once('?') else { return Ok((text.to_owned(), words)) };
@@ -97,7 +97,7 @@ impl Words {
     }
 
     /// Takes the missing options from the environment.
-    pub fn fill_from_environment(&mut self) {
+    pub(crate) fn fill_from_environment(&mut self) {
         // `PGREQUIRESSL` comes last, because `PGSSLMODE` overrides it.
         for (key, name) in OPTIONS.iter().chain(&[("requiressl", "PGREQUIRESSL")]) {
             if let Some(value) = super::libpq::variable(name) {

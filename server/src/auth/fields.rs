@@ -34,7 +34,7 @@ impl Value {
     }
 
     /// Refuses a regular expression that does not compile.
-    pub fn check_pattern(&self) -> Result<(), String> {
+    pub(crate) fn check_pattern(&self) -> Result<(), String> {
         let Some(pattern) = self.pattern() else { return Ok(()) };
         let compiled = regexp::compile(pattern, regexp::Options::default());
         compiled.map(drop).map_err(|error| pattern_error(pattern, &error))

@@ -131,7 +131,7 @@ impl LoginPolicy {
     }
 
     /// The same on a node that may accept tokens.
-    pub fn with_tokens(files: RuleFiles, insecure: bool, tokens: Option<TokenVerifier>) -> Result<Arc<Self>> {
+    pub(crate) fn with_tokens(files: RuleFiles, insecure: bool, tokens: Option<TokenVerifier>) -> Result<Arc<Self>> {
         let door = LoginPolicy { files, insecure, tokens, now: RwLock::default(), patience: LoginThrottle::default() };
         door.renew()?;
         Ok(Arc::new(door))
@@ -164,7 +164,7 @@ impl LoginPolicy {
     }
 
     /// The authentication that a login needs. `certificate`: the client's, or why it is invalid.
-    pub fn required_auth(
+    pub(crate) fn required_auth(
         &self,
         attempt: &LoginAttempt<'_>,
         certificate: Option<&Result<Certificate, String>>,
@@ -215,7 +215,7 @@ impl LoginPolicy {
     }
 
     /// Whether this node accepts tokens.
-    pub fn has_tokens(&self) -> bool {
+    pub(crate) fn has_tokens(&self) -> bool {
         self.tokens.is_some()
     }
 
@@ -225,7 +225,7 @@ impl LoginPolicy {
     }
 
     /// Whether the holder of `token` may log in as `role`. The log says why not.
-    pub async fn accepts_token(&self, token: &str, role: &TokenRole<'_>) -> bool {
+    pub(crate) async fn accepts_token(&self, token: &str, role: &TokenRole<'_>) -> bool {
         let (identities, user) = (self.identities(token).await, role.user);
         let (known, map) = (self.now.read().clone(), self.tokens.as_ref().and_then(|tokens| tokens.map.as_deref()));
         if map.is_none() && role.is_privileged {

@@ -303,7 +303,7 @@ impl Rule {
 }
 
 /// Whether one of the values is about the user: the name, `all`, `/pattern`, or `+role` for its members. A pattern that cannot be decided does not count.
-pub fn has_user(users: &[Value], user: &str, roles: &BTreeSet<String>) -> bool {
+pub(crate) fn has_user(users: &[Value], user: &str, roles: &BTreeSet<String>) -> bool {
     users.iter().any(|value| is_user(value, user, roles) == Ok(true))
 }
 

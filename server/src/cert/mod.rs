@@ -127,7 +127,7 @@ fn read_all(path: &Path) -> Result<Vec<(CertificateDer<'static>, Certificate)>> 
 }
 
 /// The names and addresses in the node's certificate in `dir`; none if that cannot be read.
-pub fn hosts_of_node(dir: &Path) -> Vec<String> {
+pub(crate) fn hosts_of_node(dir: &Path) -> Vec<String> {
     let first = read_all(&dir.join("node.crt")).ok().and_then(|all| all.into_iter().next());
     first.map(|(_, certificate)| certificate.hosts).unwrap_or_default()
 }

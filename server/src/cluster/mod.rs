@@ -130,7 +130,7 @@ pub struct NodeArg {
 }
 
 /// Round-trip milliseconds between regions, as measured between the cloud regions of these names.
-pub const DEFAULT_DISTANCES: &str = "\
+pub(crate) const DEFAULT_DISTANCES: &str = "\
 us-east  eu-west   75
 us-east  ap-south  190
 eu-west  ap-south  120

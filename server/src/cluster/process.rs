@@ -70,7 +70,7 @@ pub async fn wait_gone(state: &ClusterState, limit: Duration) {
 }
 
 /// Waits until this node does not run, or until `limit`.
-pub async fn wait_one_gone(node: &NodeEntry, limit: Duration) {
+pub(crate) async fn wait_one_gone(node: &NodeEntry, limit: Duration) {
     let deadline = tokio::time::Instant::now() + limit;
     while node.running() && tokio::time::Instant::now() < deadline {
         tokio::time::sleep(Duration::from_millis(50)).await;

@@ -80,7 +80,7 @@ impl ClusterState {
     }
 
     /// Where the certificates of a secure cluster are.
-    pub fn certs_dir(&self) -> PathBuf {
+    pub(crate) fn certs_dir(&self) -> PathBuf {
         self.dir.join("certs")
     }
 
@@ -90,13 +90,13 @@ impl ClusterState {
     }
 
     /// The URL by which root connects to a node.
-    pub fn sql_url(&self, node: &NodeEntry) -> String {
+    pub(crate) fn sql_url(&self, node: &NodeEntry) -> String {
         let certs = self.secure.then(|| self.certs_dir());
         crate::url::of_root(&node.sql_address(), certs.as_deref())
     }
 
     /// Adds a node that has not run yet.
-    pub fn push_node(&mut self, region: &str) -> Result<()> {
+    pub(crate) fn push_node(&mut self, region: &str) -> Result<()> {
         let number = self.nodes.last().map_or(1, |n| n.number + 1);
         let port = |offset: usize| {
             u16::try_from(usize::from(self.base_port) + (number - 1) * 10 + offset).context("base port too high for this many nodes")
@@ -143,7 +143,7 @@ impl NodeEntry {
         format!("127.0.0.1:{}", self.sql_port)
     }
     /// HTTP URL.
-    pub fn http_url(&self) -> String {
+    pub(crate) fn http_url(&self) -> String {
         format!("http://127.0.0.1:{}", self.http_port)
     }
     /// Node-to-node address.
@@ -172,7 +172,7 @@ impl NodeEntry {
 }
 
 /// When a process started, in clock ticks since boot; `None` if there is no such process or it has ended and waits to be reaped.
-pub fn process_start(pid: i32) -> Option<u64> {
+pub(crate) fn process_start(pid: i32) -> Option<u64> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     // The command name is in parentheses and may hold anything: fields are counted from the last one. State is field 3, start time 22.
     let fields: Vec<&str> = stat[stat.rfind(')')? + 2..].split(' ').collect();

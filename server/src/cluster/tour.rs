@@ -63,7 +63,7 @@ pub async fn run(state: &ClusterState) -> Result<()> {
 }
 
 /// Waits until the ranges of the shop have moved to their regions.
-pub async fn wait_for_placement(state: &ClusterState) -> Result<()> {
+pub(crate) async fn wait_for_placement(state: &ClusterState) -> Result<()> {
     wait_until_local(&connect(state).await?).await
 }
 

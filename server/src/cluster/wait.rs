@@ -71,7 +71,7 @@ pub async fn joined(node: &NodeEntry) -> Result<()> {
 }
 
 /// Says so if a node's id is not its number: after a wipe, or in a cluster of an earlier release.
-pub async fn tell_other_id(node: &NodeEntry) {
+pub(crate) async fn tell_other_id(node: &NodeEntry) {
     if let Some(id) = id(node).await.filter(|id| *id != node.number as u64) {
         eprintln!("node {} has the id {id} in SQL and the console", node.number);
     }

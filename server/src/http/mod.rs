@@ -103,7 +103,7 @@ impl Metric {
         Metric { name: format!("meridian_{name}"), help, counter: true, label: None, value: value as f64 }
     }
     /// One sample of a family of counters.
-    pub fn labelled(name: &str, help: &'static str, label: (&'static str, &'static str), value: u64) -> Self {
+    pub(crate) fn labelled(name: &str, help: &'static str, label: (&'static str, &'static str), value: u64) -> Self {
         Metric { label: Some(label), ..Metric::counter(name, help, value) }
     }
     /// A figure that goes up and down.

@@ -13,7 +13,7 @@ use super::profile::{Column, Example};
 use super::types::{Conventions, Convert, Family, Subject, Typed, modifiers};
 
 /// Digits of a fraction of a second that SQL's types keep.
-pub const SECOND_DIGITS_MAX: usize = 6;
+pub(crate) const SECOND_DIGITS_MAX: usize = 6;
 
 /// Where a column's type comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -54,7 +54,7 @@ const MONTHS: [&str; 12] =
     ["january", "february", "march", "april", "may", "june", "july", "august", "september", "october", "november", "december"];
 
 /// Two digits for a year: from here on they are of the last century, as in PostgreSQL.
-pub const FIRST_YEAR_DEFAULT: u32 = 1970;
+pub(crate) const FIRST_YEAR_DEFAULT: u32 = 1970;
 
 impl Date {
     /// Reads `text` as if no flag were given.
@@ -63,7 +63,7 @@ impl Date {
     }
 
     /// Reads `text`.
-    pub fn read_in(text: &str, order: DateOrder, calendar: Calendar) -> Option<Date> {
+    pub(crate) fn read_in(text: &str, order: DateOrder, calendar: Calendar) -> Option<Date> {
         let text = text.trim();
         // Most cells of most files are none, and are told quickly.
         let between = text.bytes().filter(|byte| matches!(byte, b'-' | b'/' | b'.' | b' ')).count();
@@ -80,7 +80,7 @@ impl Date {
 }
 
 /// A time of day, or a duration of more than a day, as SQL writes it. `true`: it is longer than a day.
-pub fn read_time(text: &str) -> Option<(String, bool)> {
+pub(crate) fn read_time(text: &str) -> Option<(String, bool)> {
     let text = text.trim();
     let hours = text.split_once(':')?.0.parse::<u32>().ok()?;
     if text.contains(['+', '-', 'Z', 'z']) {

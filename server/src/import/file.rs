@@ -140,7 +140,7 @@ fn head(file: impl Read, length: u64) -> Result<Vec<u8>> {
 }
 
 /// A file's name without `.gz`.
-pub fn unpacked_name(path: &Path) -> PathBuf {
+pub(crate) fn unpacked_name(path: &Path) -> PathBuf {
     if path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("gz")) { path.with_extension("") } else { path.to_owned() }
 }
 

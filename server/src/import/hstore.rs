@@ -16,7 +16,7 @@ struct Pair<'t> {
 }
 
 /// Whether this is the name of the type, in whatever schema.
-pub fn is_hstore(sql: &str) -> bool {
+pub(crate) fn is_hstore(sql: &str) -> bool {
     sql.rsplit('.').next().is_some_and(|name| name.eq_ignore_ascii_case("hstore"))
 }
 

@@ -82,7 +82,7 @@ impl Objects {
     }
 
     /// The same for the objects of the array under `key` in one object, or in each of several.
-    pub fn each_under(&mut self, key: &str, text: impl Read, take: &mut Taker<'_>) -> Result<()> {
+    pub(crate) fn each_under(&mut self, key: &str, text: impl Read, take: &mut Taker<'_>) -> Result<()> {
         let mut deserializer = serde_json::Deserializer::from_reader(BufReader::with_capacity(64 << 10, text));
         let mut stopped = None;
         let read = loop {
@@ -251,7 +251,7 @@ impl<'de> Visitor<'de> for NodeVisitor {
 }
 
 /// The length and the path of the longest array of objects in the JSON text under `key`, outside of other arrays.
-pub fn array_of_objects(key: &str, text: &str) -> Option<(usize, String)> {
+pub(crate) fn array_of_objects(key: &str, text: &str) -> Option<(usize, String)> {
     fn find(path: String, value: &Value) -> Option<(usize, String)> {
         match value {
             Value::Array(elements) => elements.first().filter(|first| first.is_object()).map(|_| (elements.len(), path)),
@@ -274,7 +274,7 @@ pub fn without_duplicates(text: &str, duplicates: DuplicateKeys) -> Option<Strin
 }
 
 /// The question which of two values counts.
-pub fn which_value(about: String) -> Question {
+pub(crate) fn which_value(about: String) -> Question {
     let question = Question::new(about).or(Answer::DuplicateKeys(DuplicateKeys::First), "the first value counts");
     question.or(Answer::DuplicateKeys(DuplicateKeys::Last), "the last value counts")
 }

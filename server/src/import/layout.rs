@@ -111,14 +111,14 @@ impl Layout {
     }
 
     /// Whether a row has the header's names in another order.
-    pub fn reorders_header(&self, row: &Row) -> bool {
+    pub(crate) fn reorders_header(&self, row: &Row) -> bool {
         let is_name = |at: usize| self.names.iter().any(|name| name == row.text(at));
         let is_in_row = |name: &String| (0..self.names.len()).any(|at| name == row.text(at));
         self.header > 0 && (0..self.names.len()).all(is_name) && self.names.iter().all(is_in_row) && !self.repeats_header(row)
     }
 
     /// Whether a row below the header has the header's names, as in files that were concatenated.
-    pub fn repeats_header(&self, row: &Row) -> bool {
+    pub(crate) fn repeats_header(&self, row: &Row) -> bool {
         let is_same =
             |(at, name): (usize, &String)| row.text(at).trim_start_matches('\u{feff}').trim_matches('"').eq_ignore_ascii_case(name);
         self.header > 0 && self.names.iter().enumerate().all(is_same) && row.width() <= self.names.len()
@@ -135,7 +135,7 @@ fn has_unquoted_value(row: &Row) -> bool {
 }
 
 /// Whether a row begins or ends a Markdown code block.
-pub fn is_fence(row: &Row) -> bool {
+pub(crate) fn is_fence(row: &Row) -> bool {
     row.width() == 1 && row.text(0).starts_with("```")
 }
 

@@ -53,7 +53,7 @@ const CURRENCIES: [&str; 20] =
     ["€", "$", "£", "¥", "₹", "₽", "₩", "₺", "₴", "zł", "Kč", "kr", "CHF", "EUR", "USD", "GBP", "JPY", "CNY", "Fr.", "R$"];
 
 /// Whether `text` is the sign or the code of a currency.
-pub fn is_currency(text: &str) -> bool {
+pub(crate) fn is_currency(text: &str) -> bool {
     CURRENCIES.contains(&text)
 }
 
@@ -69,7 +69,7 @@ pub fn not_finite(text: &str) -> Option<&'static str> {
 
 impl Number {
     /// Reads a cell. `decimal` and `unit` apply only if the file does not store the cell as a number.
-    pub fn of_cell(cell: &Cell, decimal: Decimal, unit: &str) -> Option<Number> {
+    pub(crate) fn of_cell(cell: &Cell, decimal: Decimal, unit: &str) -> Option<Number> {
         match cell.form {
             Form::Written | Form::Verbatim => Number::read(&cell.text, decimal, unit),
             Form::Number => Number::read(&cell.text, Decimal::Point, "").map(|number| Number { code: false, cut: false, ..number }),
@@ -186,7 +186,7 @@ impl Number {
     }
 
     /// The number of digits before the point.
-    pub fn whole_digits(&self) -> usize {
+    pub(crate) fn whole_digits(&self) -> usize {
         self.whole().trim_start_matches('-').len()
     }
 

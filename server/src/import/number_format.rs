@@ -70,7 +70,7 @@ impl NumberFormat {
     }
 
     /// Whether the format shows a date, and not only a time of day.
-    pub fn shows_date(&self) -> bool {
+    pub(crate) fn shows_date(&self) -> bool {
         self.0.first().is_some_and(|section| section.date)
     }
 

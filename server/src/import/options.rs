@@ -188,7 +188,7 @@ impl fmt::Display for Answer {
 
 impl Reading {
     /// Whether `--skip` or `--last-line` leaves a row out.
-    pub fn leaves_out(&self, row: u64) -> bool {
+    pub(crate) fn leaves_out(&self, row: u64) -> bool {
         self.skip.contains(&row) || self.last_line.is_some_and(|last| row > last)
     }
 

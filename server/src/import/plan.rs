@@ -189,7 +189,7 @@ impl Plan {
     }
 
     /// A date as it is loaded.
-    pub fn read_date(&self, text: &str, order: DateOrder) -> Option<Date> {
+    pub(crate) fn read_date(&self, text: &str, order: DateOrder) -> Option<Date> {
         Date::read_in(text, order, self.reading.calendar())
     }
 
@@ -536,7 +536,7 @@ fn which_order(column: &str, unit: &str, (row, text): &Example, orders: &[DateOr
 }
 
 /// The file's conventions, but for a column whose own values leave no doubt.
-pub fn own_conventions(column: &Column, file: Conventions, left_out: &[u64], reading: &Reading) -> Conventions {
+pub(crate) fn own_conventions(column: &Column, file: Conventions, left_out: &[u64], reading: &Reading) -> Conventions {
     let decimal = match of_decimal(column, left_out) {
         Says::First if reading.decimal.is_none() => Decimal::Point,
         Says::Second if reading.decimal.is_none() => Decimal::Comma,

@@ -58,7 +58,7 @@ const TOTALS: [&str; 12] =
     ["total", "totals", "grand total", "sum", "summe", "gesamt", "gesamtsumme", "insgesamt", "total général", "totale", "suma", "итого"];
 
 /// Whether a word says that there is no value.
-pub fn is_gap(text: &str) -> bool {
+pub(crate) fn is_gap(text: &str) -> bool {
     GAPS.iter().chain(&ERRORS).any(|word| text.eq_ignore_ascii_case(word))
 }
 
@@ -420,7 +420,7 @@ fn is_address(text: &str) -> bool {
 
 impl Column {
     /// Whether most values look like IPv4 addresses.
-    pub fn holds_addresses(&self) -> bool {
+    pub(crate) fn holds_addresses(&self) -> bool {
         self.addresses * 2 > self.uuids.fits + self.uuids.misfits
     }
 
@@ -587,7 +587,7 @@ impl Dates {
 
 impl Numbers {
     /// Whether the grouped digits may be identifiers: no value has a fraction, a sign or a unit, and the values do not vary as amounts do.
-    pub fn may_be_identifiers(&self) -> bool {
+    pub(crate) fn may_be_identifiers(&self) -> bool {
         let vary = self.digits.is_some_and(|(fewest, most)| fewest <= 6 && fewest < most);
         self.grouped.is_some() && self.fraction.is_none() && !self.negative && !vary && self.units.keys().all(String::is_empty)
     }

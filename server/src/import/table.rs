@@ -10,10 +10,10 @@ use super::row::{Form, Row, Taker};
 use super::text::Tidied;
 
 /// Separators that are looked for.
-pub const SEPARATORS: [char; 4] = [',', ';', '\t', '|'];
+pub(crate) const SEPARATORS: [char; 4] = [',', ';', '\t', '|'];
 
 /// The separator of a file with one column: as a byte it never occurs in UTF-8.
-pub const NO_SEPARATOR: char = '\u{ff}';
+pub(crate) const NO_SEPARATOR: char = '\u{ff}';
 
 /// How a table's text is cut into fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,7 +65,7 @@ fn plain(error: csv::Error) -> anyhow::Error {
 }
 
 /// The separator that Excel's first line `sep=;` names.
-pub fn hinted(sample: &str) -> Option<char> {
+pub(crate) fn hinted(sample: &str) -> Option<char> {
     let first = sample.split(['\r', '\n']).next()?.trim_matches('"');
     let named = first.strip_prefix("sep=").or_else(|| first.strip_prefix("SEP="))?;
     let mut named = named.chars();

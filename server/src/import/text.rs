@@ -197,7 +197,7 @@ impl<R: Read> Tidied<R> {
     }
 
     /// Whether the file has this field in quotes. The caller asks about every field, in order.
-    pub fn was_quoted(&mut self, record: u64, field: usize) -> bool {
+    pub(crate) fn was_quoted(&mut self, record: u64, field: usize) -> bool {
         let quoted = self.quoted.front() == Some(&(record, field));
         if quoted {
             self.quoted.pop_front();

@@ -148,7 +148,7 @@ impl Typed {
     }
 
     /// Whether values go to the server as they are written.
-    pub fn keeps_text(&self) -> bool {
+    pub(crate) fn keeps_text(&self) -> bool {
         matches!(self.convert, Convert::Text | Convert::Json)
     }
 
@@ -227,7 +227,7 @@ impl Subject<'_> {
     }
 
     /// A type of numbers, with notes on the unit that is dropped and on unusual signs.
-    pub fn typed_numbers(&self, sql: &str) -> Typed {
+    pub(crate) fn typed_numbers(&self, sql: &str) -> Typed {
         let whole = Family::of(sql) == Family::Integer;
         let mut typed = self.typed(sql, Convert::Number { decimal: self.conventions.decimal, unit: self.column.unit.clone(), whole });
         typed.notes.extend(self.units().iter().map(|(unit, example)| format!("without \"{unit}\": {}", self.place(example))));
@@ -239,7 +239,7 @@ impl Subject<'_> {
     ///
     /// # Errors
     /// If the century of a two-digit year is open. `--date-order` settles the years on which spreadsheets and PostgreSQL agree.
-    pub fn typed_dates(&self, sql: &str) -> Result<Typed, Question> {
+    pub(crate) fn typed_dates(&self, sql: &str) -> Result<Typed, Question> {
         let (dates, order, calendar) = (self.dates(), self.conventions.order, self.reading.calendar());
         let read = |text: &str, first_year| Date::read_in(text, order, Calendar { first_year, ..calendar });
         let open = dates.disputed_year.as_ref().or(dates.short_year.as_ref().filter(|_| self.reading.date_order.is_none()));
@@ -277,7 +277,7 @@ impl Subject<'_> {
     }
 
     /// The answer that gives the column a type.
-    pub fn keep_as(&self, ty: &str) -> Answer {
+    pub(crate) fn keep_as(&self, ty: &str) -> Answer {
         Answer::Type(self.name.to_owned(), ty.to_owned())
     }
 
@@ -296,14 +296,14 @@ impl Subject<'_> {
     }
 
     /// Describes a number with a unit and one without. The name of the column may give the unit, but `0.3` among percentages is still open.
-    pub fn partial_unit(&self) -> Option<String> {
+    pub(crate) fn partial_unit(&self) -> Option<String> {
         let bare = self.numbers().units.get("").filter(|example| self.is_loaded(example))?;
         let (_, with) = self.units().into_iter().find(|(unit, _)| **unit != self.column.unit || *unit == "%")?;
         Some(format!("{} beside {}", self.place(with), self.place(bare)))
     }
 
     /// An example and its date, if all values are numbers of five digits, as a spreadsheet's dates from 1927 to 2173 are.
-    pub fn serial_date(&self) -> Option<(&Example, String)> {
+    pub(crate) fn serial_date(&self) -> Option<(&Example, String)> {
         let numbers = self.numbers();
         let are_plain = self.fit(&numbers.fit).misfits == 0 && self.column.not_finite.is_none() && self.units().is_empty();
         let example = numbers.units.get("").filter(|_| are_plain && numbers.digits == Some((5, 5)) && !numbers.negative)?;
@@ -312,13 +312,13 @@ impl Subject<'_> {
     }
 
     /// What is wrong with the first cell that holds an error, and where it is.
-    pub fn error_cell(&self) -> Option<(&'static str, &Example)> {
+    pub(crate) fn error_cell(&self) -> Option<(&'static str, &Example)> {
         let (form, example) = self.column.errors.as_ref().filter(|(_, example)| self.is_loaded(example))?;
         Some((if *form == Form::InvalidDate { "a date outside the spreadsheet's calendar" } else { "a formula that failed" }, example))
     }
 
     /// Refuses formulas that were never calculated.
-    pub fn check_formulas(&self) -> Result<(), Question> {
+    pub(crate) fn check_formulas(&self) -> Result<(), Question> {
         let Some(row) = self.column.uncalculated.filter(|row| !self.left_out.contains(row)) else { return Ok(()) };
         let about = format!("Column {} has a formula that seems never to have been calculated, {} {row}.", self.name, self.unit);
         let question = Question::new(format!("{about} Recalculate and save the workbook in a spreadsheet, or say what such formulas hold"));
@@ -330,7 +330,7 @@ impl Subject<'_> {
     ///
     /// # Errors
     /// A [`Question`] if nearly all are of one type, or if they may not be what they look like.
-    pub fn infer(&self) -> Result<Typed> {
+    pub(crate) fn infer(&self) -> Result<Typed> {
         let column = self.column;
         self.check_formulas()?;
         if let Some((problem, error)) = self.error_cell() {
@@ -454,6 +454,6 @@ impl Subject<'_> {
 }
 
 /// Whether a column's name says that it holds identifiers.
-pub fn is_identifier_name(name: &str) -> bool {
+pub(crate) fn is_identifier_name(name: &str) -> bool {
     name.rsplit('_').find(|word| !matches!(*word, "number" | "no" | "nr")).is_some_and(|word| IDENTIFIER_NAMES.contains(&word))
 }

@@ -66,7 +66,7 @@ impl Workbook {
     }
 
     /// Its worksheets.
-    pub fn sheets(&mut self) -> Result<Vec<Sheet>> {
+    pub(crate) fn sheets(&mut self) -> Result<Vec<Sheet>> {
         let all = self.0.sheets_metadata().to_vec();
         let mut sheets = vec![];
         for sheet in all.into_iter().filter(|sheet| sheet.typ == SheetType::WorkSheet) {
@@ -96,7 +96,7 @@ impl Workbook {
     }
 
     /// The positions of formulas without results. Libraries that write workbooks do not calculate: they store no result, or zero for every formula.
-    pub fn uncalculated(&mut self, sheet: &str) -> Result<Vec<(u32, u32)>> {
+    pub(crate) fn uncalculated(&mut self, sheet: &str) -> Result<Vec<(u32, u32)>> {
         let context = || format!("reading sheet {sheet}");
         let mut cells = self.0.worksheet_cells_reader(sheet).with_context(context)?;
         let (mut missing, mut zeros) = (vec![], Some(vec![]));

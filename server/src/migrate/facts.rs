@@ -70,7 +70,7 @@ pub(super) enum Kind {
 pub(super) struct Statement(String);
 
 impl Statement {
-    pub fn for_database(&self, quoted_name: &str) -> String {
+    pub(crate) fn for_database(&self, quoted_name: &str) -> String {
         self.0.replace(DATABASE, quoted_name)
     }
 }

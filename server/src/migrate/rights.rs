@@ -171,7 +171,7 @@ impl Comparison {
     }
 
     /// The roles that [`Comparison::setup`] creates.
-    pub fn new_roles(&self) -> Vec<String> {
+    pub(crate) fn new_roles(&self) -> Vec<String> {
         self.roles.iter().filter(|role| !self.here.all.contains_key(&existence(role))).cloned().collect()
     }
 

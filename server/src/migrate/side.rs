@@ -51,7 +51,7 @@ impl Side {
         Ok(self.rows(sql).await?.into_iter().filter_map(|row| row.into_iter().next()).collect())
     }
 
-    pub async fn quoted_database(&self) -> Result<String> {
+    pub(crate) async fn quoted_database(&self) -> Result<String> {
         Ok(self.column("SELECT quote_ident(current_database())").await?.concat())
     }
 

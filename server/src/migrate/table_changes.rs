@@ -55,7 +55,7 @@ impl<'t> TableChanges<'t> {
     }
 
     /// The stream stops at a change under a name that the target lacks. These tables without columns let it skip such changes.
-    pub fn create_placeholders(&self) -> Vec<String> {
+    pub(crate) fn create_placeholders(&self) -> Vec<String> {
         let missing = self.renamed().filter(|(table, _)| table.has_rows && !self.target.contains_key(table.name.as_str()));
         missing.map(|(table, _)| format!("CREATE TABLE {} ()", table.name)).collect()
     }

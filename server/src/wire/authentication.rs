@@ -20,7 +20,7 @@ const MECHANISM: &str = "SCRAM-SHA-256";
 
 /// Proves the client's knowledge of the password whose `verifier` (PostgreSQL's `SCRAM-SHA-256$…` form) is given. A user without one
 /// goes through the same exchange with a made-up verifier, so that names cannot be probed, and fails at its end.
-pub async fn authenticate(io: &mut ClientIo, place: &LoginSlot, user: &str, verifier: Option<&str>, secret: &LoginSecret) -> Result<()> {
+pub(crate) async fn authenticate(io: &mut ClientIo, place: &LoginSlot, user: &str, verifier: Option<&str>, secret: &LoginSecret) -> Result<()> {
     io.set_max_message_bytes(MAX_AUTH_BYTES);
     backend::put(&mut io.output, &Authentication::SASL(vec![MECHANISM.into()]));
     io.flush().await?;
@@ -57,7 +57,7 @@ pub async fn authenticate(io: &mut ClientIo, place: &LoginSlot, user: &str, veri
 }
 
 /// The exchange from before SCRAM, for a user of whose password the MD5 `hash` is stored.
-pub async fn by_md5(io: &mut ClientIo, place: &LoginSlot, user: &str, hash: &str, salt: [u8; 4]) -> Result<()> {
+pub(crate) async fn by_md5(io: &mut ClientIo, place: &LoginSlot, user: &str, hash: &str, salt: [u8; 4]) -> Result<()> {
     io.set_max_message_bytes(MAX_AUTH_BYTES);
     backend::put(&mut io.output, &Authentication::MD5Password(salt.to_vec()));
     io.flush().await?;
@@ -70,7 +70,7 @@ pub async fn by_md5(io: &mut ClientIo, place: &LoginSlot, user: &str, hash: &str
 }
 
 /// Asks for a password in clear, which must be a token for `role`.
-pub async fn by_token(io: &mut ClientIo, place: &LoginSlot, policy: &LoginPolicy, role: &TokenRole<'_>) -> Result<()> {
+pub(crate) async fn by_token(io: &mut ClientIo, place: &LoginSlot, policy: &LoginPolicy, role: &TokenRole<'_>) -> Result<()> {
     io.set_max_message_bytes(MAX_AUTH_BYTES);
     backend::put(&mut io.output, &Authentication::CleartextPassword);
     io.flush().await?;

@@ -108,7 +108,7 @@ pub fn notification(output: &mut BytesMut, notification: &NotificationResponse, 
 }
 
 /// A ParameterStatus that every client knows already. It may come at any time.
-pub fn known_parameter(output: &mut BytesMut) {
+pub(crate) fn known_parameter(output: &mut BytesMut) {
     output.put_slice(b"S\0\0\0\x19integer_datetimes\0on\0");
 }
 
@@ -125,7 +125,7 @@ pub fn parameters(output: &mut BytesMut, types: &[DataType]) {
 }
 
 /// RowDescription.
-pub fn row_description(output: &mut BytesMut, fields: &[Field], encoding: Encoding) -> Result<()> {
+pub(crate) fn row_description(output: &mut BytesMut, fields: &[Field], encoding: Encoding) -> Result<()> {
     framed(output, b'T', |output| {
         output.put_u16(fields.len() as u16);
         for f in fields {
@@ -212,16 +212,16 @@ pub fn bare(output: &mut BytesMut, tag: u8) {
 }
 
 /// ParseComplete.
-pub const PARSE_COMPLETE: u8 = b'1';
+pub(crate) const PARSE_COMPLETE: u8 = b'1';
 /// BindComplete.
-pub const BIND_COMPLETE: u8 = b'2';
+pub(crate) const BIND_COMPLETE: u8 = b'2';
 /// CloseComplete.
-pub const CLOSE_COMPLETE: u8 = b'3';
+pub(crate) const CLOSE_COMPLETE: u8 = b'3';
 /// NoData.
 pub const NO_DATA: u8 = b'n';
 /// PortalSuspended.
-pub const PORTAL_SUSPENDED: u8 = b's';
+pub(crate) const PORTAL_SUSPENDED: u8 = b's';
 /// EmptyQueryResponse.
-pub const EMPTY_QUERY: u8 = b'I';
+pub(crate) const EMPTY_QUERY: u8 = b'I';
 /// CopyDone.
-pub const COPY_DONE: u8 = b'c';
+pub(crate) const COPY_DONE: u8 = b'c';

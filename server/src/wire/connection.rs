@@ -293,7 +293,7 @@ async fn finish(io: &mut ClientIo, session: &mut Session, outcome: Result<()>) -
 }
 
 /// Tells the client of the reported settings that it does not know yet.
-pub fn tell_parameters(io: &mut ClientIo, session: &mut Session) {
+pub(crate) fn tell_parameters(io: &mut ClientIo, session: &mut Session) {
     for (name, value) in session.untold_parameters() {
         let encoding = io.encoding();
         if let Err(error) = backend::parameter(&mut io.output, &name, &value, encoding) {

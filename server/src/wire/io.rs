@@ -17,7 +17,7 @@ use super::socket::{Line, Outbox, Socket, Stream};
 /// Output beyond this is sent without waiting for Sync.
 pub const FLUSH_BYTES: usize = 64 * 1024;
 /// Longest message before authentication, in bytes (PostgreSQL: 10,000 for start-up, 65,535 for SASL).
-pub const MAX_STARTUP_BYTES: usize = 10_000;
+pub(crate) const MAX_STARTUP_BYTES: usize = 10_000;
 /// What an idle connection keeps of each buffer.
 const IDLE_BUFFER_BYTES: usize = 8 * 1024;
 /// Bytes that a connection reads at a time while its client streams COPY data.
@@ -73,12 +73,12 @@ impl ClientIo {
     }
 
     /// Changes the limit (it is small until the client has authenticated).
-    pub fn set_max_message_bytes(&mut self, bytes: usize) {
+    pub(crate) fn set_max_message_bytes(&mut self, bytes: usize) {
         self.max_message_bytes = bytes;
     }
 
     /// From now on a message that is too long, or for which the node has no memory, is an error that the connection survives ([`Self::decode`]).
-    pub fn discard_long_messages(&mut self) {
+    pub(crate) fn discard_long_messages(&mut self) {
         self.discards = true;
     }
 
@@ -91,7 +91,7 @@ impl ClientIo {
     }
 
     /// Follows a session's encoding from now on.
-    pub fn follow_encoding(&mut self, encoding: Arc<ClientEncoding>) {
+    pub(crate) fn follow_encoding(&mut self, encoding: Arc<ClientEncoding>) {
         self.encoding = encoding;
     }
 
@@ -106,7 +106,7 @@ impl ClientIo {
     }
 
     /// Takes the socket out to put TLS around it. Fails if the client has already sent more: it would be read in the clear.
-    pub fn into_plain_socket(self) -> Result<Stream> {
+    pub(crate) fn into_plain_socket(self) -> Result<Stream> {
         match self.socket {
             Socket::Plain(stream, _) if self.input.is_empty() => Ok(stream),
             _ => Err(violation("received unencrypted data after SSL request")),
@@ -114,7 +114,7 @@ impl ClientIo {
     }
 
     /// Whether TLS is on.
-    pub fn is_tls(&self) -> bool {
+    pub(crate) fn is_tls(&self) -> bool {
         matches!(self.socket, Socket::Tls(_))
     }
 
@@ -127,7 +127,7 @@ impl ClientIo {
     }
 
     /// The certificates that the client has shown, its own first.
-    pub fn client_certificates(&self) -> &[CertificateDer<'static>] {
+    pub(crate) fn client_certificates(&self) -> &[CertificateDer<'static>] {
         match &self.socket {
             Socket::Tls(stream) => stream.get_ref().1.peer_certificates().unwrap_or_default(),
             Socket::Plain(..) => &[],
@@ -142,7 +142,7 @@ impl ClientIo {
     }
 
     /// The next start-up packet (no type byte): its body. `None` if the client has gone.
-    pub async fn startup_packet(&mut self) -> Result<Option<Bytes>> {
+    pub(crate) async fn startup_packet(&mut self) -> Result<Option<Bytes>> {
         loop {
             if self.input.len() >= 4 {
                 let length = u32::from_be_bytes([self.input[0], self.input[1], self.input[2], self.input[3]]) as usize;
@@ -206,7 +206,7 @@ impl ClientIo {
     }
 
     /// A message that has arrived already.
-    pub fn buffered_message(&mut self) -> Result<Option<(u8, Bytes)>> {
+    pub(crate) fn buffered_message(&mut self) -> Result<Option<(u8, Bytes)>> {
         if self.refused.is_none() {
             self.refused = self.refusal();
         }
@@ -245,7 +245,7 @@ impl ClientIo {
     }
 
     /// Sends all output, unless the client's next message is here already: then what is sent next goes with it (see `socket`).
-    pub async fn flush_or_hold(&mut self) -> Result<()> {
+    pub(crate) async fn flush_or_hold(&mut self) -> Result<()> {
         match self.socket.outbox() {
             Some(outbox) if self.output.len() < FLUSH_BYTES && matches!(self.buffered_length(), Ok(Some(_))) => {
                 outbox.hold(&mut self.output);
@@ -272,7 +272,7 @@ impl ClientIo {
     }
 
     /// Sends output if there is much of it: the back-pressure of a slow client.
-    pub async fn flush_if_large(&mut self) -> Result<()> {
+    pub(crate) async fn flush_if_large(&mut self) -> Result<()> {
         if self.output.len() >= FLUSH_BYTES {
             self.send_output().await?;
         }
@@ -285,17 +285,17 @@ impl ClientIo {
     }
 
     /// Bytes sent so far: tells whether something in the output buffer can still be taken back.
-    pub fn sent_bytes(&self) -> u64 {
+    pub(crate) fn sent_bytes(&self) -> u64 {
         self.sent
     }
 
     /// Whether the next message has arrived already and is a Sync.
-    pub fn sync_is_next(&self) -> bool {
+    pub(crate) fn sync_is_next(&self) -> bool {
         self.input.first() == Some(&b'S')
     }
 
     /// Waits briefly for the start of the next message, unless it has arrived. A read, a TLS record or a proxy may end right before a Sync.
-    pub async fn await_next_message(&mut self) {
+    pub(crate) async fn await_next_message(&mut self) {
         if self.input.is_empty() {
             // The next read reports a closed or failed socket.
             let _ = Box::pin(tokio::time::timeout(SYNC_WAIT_MAX, self.fill())).await;
@@ -303,7 +303,7 @@ impl ClientIo {
     }
 
     /// Whether the next message, a Describe aside, has arrived and is the Execute of this portal.
-    pub fn execute_is_next(&self, portal: &str) -> bool {
+    pub(crate) fn execute_is_next(&self, portal: &str) -> bool {
         let next = match self.input[..] {
             [b'D', a, b, c, d, ..] => self.input[1..].get(u32::from_be_bytes([a, b, c, d]) as usize..).unwrap_or_default(),
             _ => &self.input[..],

@@ -152,7 +152,7 @@ impl SqlListener {
     }
 
     /// Clients that have not logged in.
-    pub fn guests(&self) -> usize {
+    pub(crate) fn guests(&self) -> usize {
         self.lobby.guests()
     }
 
@@ -163,7 +163,7 @@ impl SqlListener {
 
     /// Ends all sessions: what they are at is cancelled, and those in a transaction are sent away, too. To be said again until they are gone, since a statement may just
     /// have begun.
-    pub fn end_sessions(&self) {
+    pub(crate) fn end_sessions(&self) {
         self.phase.send_replace(Phase::Ending);
         self.sessions.cancel_all();
     }

@@ -53,7 +53,7 @@ impl LoginSlots {
     }
 
     /// Clients here now.
-    pub fn guests(&self) -> usize {
+    pub(crate) fn guests(&self) -> usize {
         self.clients.lock().present.len()
     }
 

@@ -19,14 +19,14 @@
 pub mod authentication;
 pub mod backend;
 pub mod connection;
-pub mod frontend;
+pub(crate) mod frontend;
 pub mod io;
 pub mod listener;
-pub mod login_slots;
+pub(crate) mod login_slots;
 pub mod replication;
 pub mod sessions;
 pub mod sink;
 pub mod socket;
-pub mod socket_watchdog;
+pub(crate) mod socket_watchdog;
 pub mod startup;
 mod tls_details;

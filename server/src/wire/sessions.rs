@@ -53,7 +53,7 @@ impl Work {
     }
 
     /// How often to look whether the client is there; zero: never.
-    pub fn set_check_interval(&self, interval: Duration) {
+    pub(crate) fn set_check_interval(&self, interval: Duration) {
         self.check_interval_ms.store(interval.as_millis() as u64, Ordering::Relaxed);
     }
 }
@@ -101,7 +101,7 @@ impl Sessions {
     }
 
     /// A process id that no session of this node has, and no other node gives: `pg_locks` shows sessions of all nodes.
-    pub fn free_pid(&self) -> i32 {
+    pub(crate) fn free_pid(&self) -> i32 {
         let entries = self.entries.lock();
         loop {
             let pid = self.node | (self.next.fetch_add(1, Ordering::Relaxed) & ((1 << PID_BITS) - 1));
@@ -113,7 +113,7 @@ impl Sessions {
     }
 
     /// How many sessions were at work lately, as of the last look.
-    pub fn at_work(&self) -> Arc<AtomicUsize> {
+    pub(crate) fn at_work(&self) -> Arc<AtomicUsize> {
         self.at_work.clone()
     }
 
@@ -136,7 +136,7 @@ impl Sessions {
     }
 
     /// Cancels what all sessions are at, and whatever they would do next.
-    pub fn cancel_all(&self) {
+    pub(crate) fn cancel_all(&self) {
         self.entries.lock().values().for_each(|entry| entry.cancel.end());
     }
 

@@ -188,7 +188,7 @@ impl Outbox {
 }
 
 /// Does `work`; whenever it has to wait, what `outbox` holds is sent first.
-pub async fn sending_before_waits<T>(outbox: Option<Arc<Outbox>>, mut work: Pin<&mut impl Future<Output = T>>) -> T {
+pub(crate) async fn sending_before_waits<T>(outbox: Option<Arc<Outbox>>, mut work: Pin<&mut impl Future<Output = T>>) -> T {
     let Some(outbox) = outbox else { return work.await };
     std::future::poll_fn(|cx| {
         let polled = work.as_mut().poll(cx);
@@ -225,7 +225,7 @@ impl Line {
     }
 
     /// Looks, without waiting.
-    pub fn other_end(&self) -> OtherEnd {
+    pub(crate) fn other_end(&self) -> OtherEnd {
         let now = |interest| self.stream().ready(interest).now_or_never().and_then(io::Result::ok);
         if now(Interest::WRITABLE).is_some_and(|ready| ready.is_write_closed()) {
             OtherEnd::Gone
@@ -237,12 +237,12 @@ impl Line {
     }
 
     /// Whether there is input that nobody has read.
-    pub fn has_input(&self) -> bool {
+    pub(crate) fn has_input(&self) -> bool {
         self.stream().ready(Interest::READABLE).now_or_never().is_some()
     }
 
     /// Sends something harmless, so that a system without the client's socket says so. `false` under TLS, where only the session can send.
-    pub fn send_anything(&self) -> bool {
+    pub(crate) fn send_anything(&self) -> bool {
         self.outbox.as_ref().map(|outbox| outbox.send_anything()).is_some()
     }
 

@@ -118,7 +118,7 @@ pub fn examine_with(dir: &Path, keys: &Keyring) -> Result<Examination> {
 
 impl Examination {
     /// Cuts files where they end in earnest. Of a damaged store this makes one that opens, with less in it.
-    pub fn mend(&self) -> Result<()> {
+    pub(crate) fn mend(&self) -> Result<()> {
         for (path, end) in &self.ends {
             let cut = || -> io::Result<bool> {
                 let file = File::options().write(true).open(path)?;

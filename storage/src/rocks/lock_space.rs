@@ -81,7 +81,7 @@ impl LockSpace {
     }
 
     /// Makes `span` known, if the look finds little there.
-    pub fn look_at(&self, span: &KeyRange, look: Look<'_>) {
+    pub(crate) fn look_at(&self, span: &KeyRange, look: Look<'_>) {
         self.change(|state| state.look_at(span, look));
     }
 

@@ -81,7 +81,7 @@ pub(super) fn complete_bytes(keys: &Keyring, path: &Path, known: u64) -> std::io
 
 impl Manifest {
     /// The oldest log that RocksDB replays.
-    pub fn first_log(&self) -> u64 {
+    pub(crate) fn first_log(&self) -> u64 {
         self.families.values().map(|(_, log)| *log).min().unwrap_or(0).max(self.min_log)
     }
 
@@ -219,7 +219,7 @@ impl<'a> Fields<'a> {
         None
     }
 
-    pub fn number32(&mut self) -> Option<u32> {
+    pub(crate) fn number32(&mut self) -> Option<u32> {
         self.number()?.try_into().ok()
     }
 

@@ -56,12 +56,12 @@ pub(super) struct Reclaim {
 
 impl Reclaim {
     /// Whether the store was quiet in the last interval.
-    pub fn was_quiet(&self) -> bool {
+    pub(crate) fn was_quiet(&self) -> bool {
         self.was_quiet.load(Ordering::Relaxed)
     }
 
     /// Remembers what a written batch has deleted.
-    pub fn note_deletions(&self, batch: &Batch) {
+    pub(crate) fn note_deletions(&self, batch: &Batch) {
         for op in &batch.ops {
             match op {
                 BatchOp::DeleteRange { space: Space::Data, start, end } if start < end => {

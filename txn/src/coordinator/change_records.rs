@@ -38,12 +38,12 @@ impl ChangeRecords {
         self.stored + self.unstored.len() as u64
     }
 
-    pub fn unstored_bytes(&self) -> usize {
+    pub(crate) fn unstored_bytes(&self) -> usize {
         self.unstored.len()
     }
 
     /// The rows at which the unstored records with a placement would be stored.
-    pub fn placed_rows(&self) -> impl Iterator<Item = &Key> {
+    pub(crate) fn placed_rows(&self) -> impl Iterator<Item = &Key> {
         self.runs.iter().filter(|run| run.placement.is_some()).map(|run| &run.row)
     }
 

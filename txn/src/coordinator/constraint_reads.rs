@@ -23,7 +23,7 @@ pub struct ConstraintReads {
 
 impl ConstraintReads {
     /// Records a point read.
-    pub fn add_point(&mut self, position: u64, read: PointRead) {
+    pub(crate) fn add_point(&mut self, position: u64, read: PointRead) {
         if self.points.len() >= EXACT_CONSTRAINT_READS.get() {
             let points = std::mem::take(&mut self.points).into_iter();
             self.add_merged(points.map(|(position, read)| (Span::point(read.key), position, read.valid_at)).collect());
@@ -63,7 +63,7 @@ impl ConstraintReads {
     }
 
     /// Records that `valid` hold at `at`.
-    pub fn points_validated(&mut self, valid: &[PointRead], at: Timestamp) {
+    pub(crate) fn points_validated(&mut self, valid: &[PointRead], at: Timestamp) {
         if self.points.is_empty() {
             return;
         }
@@ -86,7 +86,7 @@ impl ConstraintReads {
     }
 
     /// The same, to be changed.
-    pub fn spans_mut(&mut self) -> impl Iterator<Item = &mut SpanRead> {
+    pub(crate) fn spans_mut(&mut self) -> impl Iterator<Item = &mut SpanRead> {
         self.spans.iter_mut().map(|(_, read)| read)
     }
 

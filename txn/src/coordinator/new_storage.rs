@@ -49,7 +49,7 @@ fn longest_prefix<'m, T>(map: &'m BTreeMap<Key, T>, key: &[u8]) -> Option<(&'m K
 
 impl NewStorage {
     /// A read of `key` may be validated or take a lock, so its storage cannot take a load any more.
-    pub fn note_read(&mut self, key: &[u8]) {
+    pub(crate) fn note_read(&mut self, key: &[u8]) {
         while let Some(prefix) = longest_prefix(&self.unread, key).map(|(prefix, _)| prefix.clone()) {
             self.unread.remove(&prefix);
         }
@@ -60,7 +60,7 @@ impl NewStorage {
     }
 
     /// Y5: the version that the commit must find, if `key` is that of an owner record.
-    pub fn owner_version(&self, key: &[u8]) -> Option<VersionId> {
+    pub(crate) fn owner_version(&self, key: &[u8]) -> Option<VersionId> {
         let load = self.loads.get(storage_owners::recorded_prefix(key)?)?;
         (!Control::StorageOwner.is_off()).then_some(load.owner)
     }

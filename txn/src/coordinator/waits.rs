@@ -39,7 +39,7 @@ impl Spent {
 }
 
 impl Waits {
-    pub fn count_trips(&self, trips: Trips) {
+    pub(crate) fn count_trips(&self, trips: Trips) {
         self.trips_between_nodes.fetch_add(trips.nodes.into(), Ordering::Relaxed);
         self.trips_between_regions.fetch_add(trips.regions.into(), Ordering::Relaxed);
     }

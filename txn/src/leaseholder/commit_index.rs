@@ -33,16 +33,16 @@ pub struct CommitIndex {
 
 impl CommitIndex {
     /// An index for the entries of a scan.
-    pub fn for_scan() -> Self {
+    pub(crate) fn for_scan() -> Self {
         CommitIndex { complete_until: Timestamp::MAX, scanned: SCANNED_MAX, ..Self::default() }
     }
 
-    pub fn complete_until(&self) -> Timestamp {
+    pub(crate) fn complete_until(&self) -> Timestamp {
         self.complete_until
     }
 
     /// The highest position at which one poll may end.
-    pub fn poll_limit(&mut self) -> Timestamp {
+    pub(crate) fn poll_limit(&mut self) -> Timestamp {
         self.scanned = self.scanned.min(self.waiting.len());
         self.waiting.keys().nth(WAITING_MAX).map_or(self.complete_until, |id| id.0.min(self.complete_until))
     }
@@ -66,7 +66,7 @@ impl CommitIndex {
     }
 
     /// Adds a scan that began after the position `begun`, when [`Self::overflows`] had this value.
-    pub fn add_scan(&mut self, scanned: CommitIndex, begun: Timestamp, overflows: u64) {
+    pub(crate) fn add_scan(&mut self, scanned: CommitIndex, begun: Timestamp, overflows: u64) {
         self.complete_until = if overflows == self.overflows { scanned.complete_until } else { scanned.complete_until.min(begun) };
         self.scanned = scanned.waiting.len();
         scanned.waiting.iter().for_each(|(id, (anchor, _))| self.insert(*id, anchor, None));
@@ -79,7 +79,7 @@ impl CommitIndex {
     }
 
     /// The change log has all transactions up to this position.
-    pub fn mark_ordered(&mut self, until: Timestamp) {
+    pub(crate) fn mark_ordered(&mut self, until: Timestamp) {
         while let Some(first) = self.waiting.first_entry().filter(|first| first.key().0 <= until) {
             let (id, (anchor, _)) = first.remove_entry();
             if self.ordered.len() < ORDERED_MAX {
@@ -88,12 +88,12 @@ impl CommitIndex {
         }
     }
 
-    pub fn oldest_ordered(&self) -> Option<Timestamp> {
+    pub(crate) fn oldest_ordered(&self) -> Option<Timestamp> {
         self.ordered.first_key_value().map(|(id, _)| id.0)
     }
 
     /// Takes the oldest ordered entry, if it lies at or below a position.
-    pub fn pop_ordered(&mut self, until: Timestamp) -> Option<(EntryId, Key)> {
+    pub(crate) fn pop_ordered(&mut self, until: Timestamp) -> Option<(EntryId, Key)> {
         Some(self.ordered.first_entry().filter(|first| first.key().0 <= until)?.remove_entry())
     }
 }

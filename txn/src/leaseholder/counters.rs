@@ -260,7 +260,7 @@ impl Counters {
     }
 
     /// Those that the leaseholder before has handed over.
-    pub fn taken_over(carried: Vec<Carried>) -> Counters {
+    pub(crate) fn taken_over(carried: Vec<Carried>) -> Counters {
         let now = Instant::now();
         let counter = |Carried { key, last, ahead, rule, rests_on, seen, taker }| {
             (

@@ -61,7 +61,7 @@ impl<'a> GcPlanner<'a> {
         GcPlanner { changed, period, unknown_until, scanned, previous_horizon: zero, horizon: zero, earlier_horizons, kept_from: zero, due }
     }
 
-    pub fn begin_round(&mut self, horizon: Timestamp) {
+    pub(crate) fn begin_round(&mut self, horizon: Timestamp) {
         self.previous_horizon = std::mem::replace(&mut self.horizon, horizon);
         self.earlier_horizons.push_back(self.previous_horizon);
         let oldest = self.earlier_horizons.pop_front().unwrap_or_default();

@@ -28,7 +28,7 @@ impl LastCommits {
     }
 
     /// Whether a steady writer has committed after `since`.
-    pub fn has_steady_writer(&self, since: Timestamp) -> bool {
+    pub(crate) fn has_steady_writer(&self, since: Timestamp) -> bool {
         self.timestamps.iter().any(|at| *at > since) && self.timestamps.iter().all(|at| at.plus(LOOKBACK) > since)
     }
 }

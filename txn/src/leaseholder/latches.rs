@@ -56,7 +56,7 @@ impl Latches {
     }
 
     /// The set that keeps `key` from being read, if any.
-    pub fn writer_of(&self, key: &[u8]) -> Option<LatchId> {
+    pub(crate) fn writer_of(&self, key: &[u8]) -> Option<LatchId> {
         let single = self.writes.get(key).copied();
         let of_span = || self.span_writers.iter().find(|(span, _)| span.contains(key)).map(|(_, id)| *id);
         single.or_else(of_span).or_else(|| self.large().find(|(_, keys)| is_among(keys, key)).map(|(id, _)| id))
@@ -74,7 +74,7 @@ impl Latches {
     }
 
     /// A set that keeps `span` from being read, if any.
-    pub fn writer_in(&self, span: &Span) -> Option<LatchId> {
+    pub(crate) fn writer_in(&self, span: &Span) -> Option<LatchId> {
         if span.is_empty() {
             return None;
         }
@@ -197,14 +197,14 @@ impl Latches {
     }
 
     /// Wakes everybody: the range is not served here any more. What is in flight keeps its latches.
-    pub fn wake_all(&mut self) {
+    pub(crate) fn wake_all(&mut self) {
         for held in self.sets.values_mut() {
             held.waiters.clear();
         }
     }
 
     /// The sets that reach into `span`, under the same ids, for the right side of a split. They stay held here too.
-    pub fn copy_for(&self, span: &Span) -> Latches {
+    pub(crate) fn copy_for(&self, span: &Span) -> Latches {
         let mut right = Latches::default();
         for (id, held) in &self.sets {
             let writes: Vec<Key> = held.spec.writes.iter().filter(|k| span.contains(k)).cloned().collect();

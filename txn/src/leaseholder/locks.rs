@@ -31,13 +31,13 @@ use super::cache::Newest;
 use crate::api::LockStrength;
 
 /// Locks that one range may hold.
-pub const LOCKS_MAX: usize = 2_000_000;
+pub(crate) const LOCKS_MAX: usize = 2_000_000;
 /// Locks that are freed under one hold of the range's mutex.
 const RELEASED_AT_ONCE: usize = 1024;
 /// Locks of a committing attempt that are checked for waiters.
 const AWAITED_CHECKS: usize = 4;
 /// Waiters that one key may have.
-pub const WAITERS_MAX: usize = 10_000;
+pub(crate) const WAITERS_MAX: usize = 10_000;
 
 /// Whether two attempts cannot hold these at the same time.
 pub fn conflicts(a: LockStrength, b: LockStrength) -> bool {
@@ -184,7 +184,7 @@ impl LockTable {
     }
 
     /// Starts a new epoch if `attempt`, which is about to lose its locks, has any.
-    pub fn note_loss(&mut self, attempt: AttemptId, now: Timestamp) {
+    pub(crate) fn note_loss(&mut self, attempt: AttemptId, now: Timestamp) {
         if self.held.contains_key(&attempt) {
             self.epoch = self.epoch.max(now);
         }
@@ -216,13 +216,13 @@ impl LockTable {
     }
 
     /// Counts every lock as granted at `epoch`: another leaseholder may have granted it to other attempts in between.
-    pub fn restart_epoch(&mut self, epoch: Timestamp) {
+    pub(crate) fn restart_epoch(&mut self, epoch: Timestamp) {
         self.epoch = self.epoch.max(epoch);
         self.entries.values_mut().flat_map(|entry| entry.holders.iter_mut()).for_each(|holder| holder.epoch = self.epoch);
     }
 
     /// Whether `attempt` holds the very lock on `key` that was answered with the hint `granted`.
-    pub fn is_held_since(&self, key: &[u8], attempt: AttemptId, granted: Timestamp) -> bool {
+    pub(crate) fn is_held_since(&self, key: &[u8], attempt: AttemptId, granted: Timestamp) -> bool {
         let is_held = self.entries.get(key).is_some_and(|entry| entry.holders.iter().any(|h| h.attempt == attempt && h.epoch <= granted));
         is_held && self.ended.iter().all(|(ended, _)| *ended != attempt)
     }
@@ -237,7 +237,7 @@ impl LockTable {
     }
 
     /// The keys in `span` that attempts other than `attempt` hold `FOR UPDATE`. `None`: the span has more than `limit` locked keys.
-    pub fn exclusive_keys(&self, span: &Span, attempt: AttemptId, limit: usize) -> Option<Vec<Key>> {
+    pub(crate) fn exclusive_keys(&self, span: &Span, attempt: AttemptId, limit: usize) -> Option<Vec<Key>> {
         let mut entries = self.within(span);
         let of_other = |entry: &Entry| entry.holders.iter().any(|h| h.attempt != attempt && h.strength == LockStrength::Update);
         let keys = entries.by_ref().take(limit).filter(|(_, entry)| of_other(entry)).map(|(key, _)| key.clone()).collect();
@@ -245,7 +245,7 @@ impl LockTable {
     }
 
     /// [`LockTable::release_one`] for every key in `span`. `keep` ascends by key.
-    pub fn release_span(&mut self, span: &Span, attempt: AttemptId, keep: &[(Key, LockStrength)]) {
+    pub(crate) fn release_span(&mut self, span: &Span, attempt: AttemptId, keep: &[(Key, LockStrength)]) {
         let involved = |entry: &Entry| entry.held(attempt).is_some() || entry.waiters.iter().any(|w| w.attempt == attempt);
         let keys: Vec<Key> = self.within(span).filter(|(_, entry)| involved(entry)).map(|(key, _)| key.clone()).collect();
         let kept = |key: &Key| keep.binary_search_by(|(other, _)| other.cmp(key)).ok().map(|at| keep[at].1);
@@ -261,7 +261,7 @@ impl LockTable {
     }
 
     /// [`Self::release_one`] for each key, with one pass over the attempt's list.
-    pub fn release_many(&mut self, keys: &[(Key, Option<LockStrength>)], attempt: AttemptId) {
+    pub(crate) fn release_many(&mut self, keys: &[(Key, Option<LockStrength>)], attempt: AttemptId) {
         let released: rustc_hash::FxHashSet<&Key> = keys.iter().filter(|(_, keep)| keep.is_none()).map(|(key, _)| key).collect();
         let mut held = self.held.remove(&attempt).unwrap_or_default();
         held.retain(|key| !released.contains(key));
@@ -277,14 +277,14 @@ impl LockTable {
     }
 
     /// Restores the epochs of a table that was handed over.
-    pub fn set_epochs(&mut self, (epoch, of_holders): Epochs) {
+    pub(crate) fn set_epochs(&mut self, (epoch, of_holders): Epochs) {
         self.epoch = epoch;
         let holders = self.entries.values_mut().flat_map(|entry| entry.holders.iter_mut());
         holders.zip(of_holders).for_each(|(holder, epoch)| holder.epoch = epoch);
     }
 
     /// Somebody else may have led the range since these rows were read: who writes them looks again.
-    pub fn forget_noted(&mut self) {
+    pub(crate) fn forget_noted(&mut self) {
         self.entries.values_mut().flat_map(|entry| entry.holders.iter_mut()).for_each(|holder| holder.newest = None);
     }
 
@@ -326,7 +326,7 @@ impl LockTable {
     }
 
     /// Grants a lock that the holders allow, ahead of all waiting requests.
-    pub fn acquire_past_waiters(&mut self, key: &Key, attempt: AttemptId, strength: LockStrength) -> Acquired {
+    pub(crate) fn acquire_past_waiters(&mut self, key: &Key, attempt: AttemptId, strength: LockStrength) -> Acquired {
         let acquired = self.acquire(key, attempt, strength, false);
         let Acquired::Conflict = acquired else { return acquired };
         let Some(entry) = self.entries.get_mut(key).filter(|entry| !entry.blocked_by_holder(attempt, strength)) else { return acquired };
@@ -338,7 +338,7 @@ impl LockTable {
 
     /// Takes the lock of a key that nobody holds or waits for, in one search: most rows of a long scan need no more. What was read under the lock is remembered
     /// if the lock lets nobody write the row. `false`: call [`LockTable::acquire`].
-    pub fn take_free(&mut self, key: &Key, attempt: AttemptId, strength: LockStrength, newest: Option<Newest>, is_writer: bool) -> bool {
+    pub(crate) fn take_free(&mut self, key: &Key, attempt: AttemptId, strength: LockStrength, newest: Option<Newest>, is_writer: bool) -> bool {
         if self.entries.len() >= LOCKS_MAX {
             return false;
         }
@@ -351,24 +351,24 @@ impl LockTable {
     }
 
     /// Notes that a statement of `attempt` which writes has asked for its lock on `key`.
-    pub fn mark_writer(&mut self, key: &[u8], attempt: AttemptId) {
+    pub(crate) fn mark_writer(&mut self, key: &[u8], attempt: AttemptId) {
         let holders = self.entries.get_mut(key).into_iter().flat_map(|entry| &mut entry.holders);
         holders.filter(|holder| holder.attempt == attempt).for_each(|holder| holder.is_writer = true);
     }
 
     /// Whether an attempt other than `attempt` has locked `key` in order to write it.
-    pub fn has_other_writer(&self, key: &[u8], attempt: AttemptId) -> bool {
+    pub(crate) fn has_other_writer(&self, key: &[u8], attempt: AttemptId) -> bool {
         let mut holders = self.entries.get(key).into_iter().flat_map(|entry| &entry.holders);
         holders.any(|holder| holder.attempt != attempt && holder.is_writer && holder.strength >= LockStrength::NoKeyUpdate)
     }
 
     /// Counts every holder as a writer, because a hand-over does not tell them apart.
-    pub fn mark_all_writers(&mut self) {
+    pub(crate) fn mark_all_writers(&mut self) {
         self.entries.values_mut().flat_map(|entry| &mut entry.holders).for_each(|holder| holder.is_writer = true);
     }
 
     /// Whether `attempt` has a lock on `key`.
-    pub fn is_held_by(&self, key: &[u8], attempt: AttemptId) -> bool {
+    pub(crate) fn is_held_by(&self, key: &[u8], attempt: AttemptId) -> bool {
         self.entries.get(key).is_some_and(|entry| entry.held(attempt).is_some())
     }
 
@@ -393,13 +393,13 @@ impl LockTable {
     }
 
     /// What was noted, for a landing of `attempt`: it is true until then. A second landing (a replay, another round) has to look.
-    pub fn take_noted(&mut self, key: &[u8], attempt: AttemptId) -> Option<Newest> {
+    pub(crate) fn take_noted(&mut self, key: &[u8], attempt: AttemptId) -> Option<Newest> {
         let holder = self.entries.get_mut(key)?.holders.iter_mut().find(|h| h.attempt == attempt)?;
         holder.newest.take()
     }
 
     /// What many landings of `attempt` meet, whose keys ascend: of each key [`LockTable::take_noted`], or `Held` if [`LockTable::blocker`] names somebody.
-    pub fn meet_many<'k>(&mut self, keys: impl Iterator<Item = &'k Key>, attempt: AttemptId) -> Vec<Result<Option<Newest>, Held>> {
+    pub(crate) fn meet_many<'k>(&mut self, keys: impl Iterator<Item = &'k Key>, attempt: AttemptId) -> Vec<Result<Option<Newest>, Held>> {
         let mut others = self.entries.iter_mut().peekable();
         let mut meet = |key: &Key| {
             while others.next_if(|(other, _)| *other < key).is_some() {}
@@ -445,7 +445,7 @@ impl LockTable {
     }
 
     /// Gives up one lock of `attempt` and its place in that queue, or all of the lock but `keep`.
-    pub fn release_one(&mut self, key: &[u8], attempt: AttemptId, keep: Option<LockStrength>) {
+    pub(crate) fn release_one(&mut self, key: &[u8], attempt: AttemptId, keep: Option<LockStrength>) {
         if let Some(entry) = self.entries.get_mut(key) {
             entry.waiters.retain(|w| w.attempt != attempt);
             match keep {
@@ -472,20 +472,20 @@ impl LockTable {
     }
 
     /// Another transaction has an intent of the strength `other` on `key`. `attempt` keeps only a shared lock that it may have had before that intent came.
-    pub fn yield_to(&mut self, key: &[u8], attempt: AttemptId, other: LockStrength) {
+    pub(crate) fn yield_to(&mut self, key: &[u8], attempt: AttemptId, other: LockStrength) {
         let Some(holder) = self.entries.get(key).and_then(|entry| entry.holders.iter().find(|h| h.attempt == attempt)) else { return };
         let had = SHARED.into_iter().zip(holder.shared).filter(|(strength, had)| *had && !conflicts(*strength, other));
         self.release_one(key, attempt, had.map(|(strength, _)| strength).max());
     }
 
     /// Whether the lock of `attempt` on `key` is unbroken (R1), and no other holder may write the row.
-    pub fn may_become_intent(&self, key: &[u8], attempt: AttemptId, granted: Timestamp) -> bool {
+    pub(crate) fn may_become_intent(&self, key: &[u8], attempt: AttemptId, granted: Timestamp) -> bool {
         let may_write = |holder: &Holder| holder.attempt != attempt && holder.strength >= LockStrength::NoKeyUpdate;
         self.is_held_since(key, attempt, granted) && self.entries.get(key).is_some_and(|entry| !entry.holders.iter().any(may_write))
     }
 
     /// Frees the locks of `attempt` that intents have replaced. `intents` ascend by key; a lock that is stronger than its intent stays.
-    pub fn release_replaced(&mut self, attempt: AttemptId, intents: &[(Key, LockStrength)]) {
+    pub(crate) fn release_replaced(&mut self, attempt: AttemptId, intents: &[(Key, LockStrength)]) {
         let mut freed: Vec<&Key> = Vec::with_capacity(intents.len());
         for (key, strength) in intents {
             let btree_map::Entry::Occupied(mut entry) = self.entries.entry(key.clone()) else { continue };
@@ -539,12 +539,12 @@ impl LockTable {
     }
 
     /// Frees everything that `attempt` holds in this range.
-    pub fn release_all(&mut self, attempt: AttemptId) {
+    pub(crate) fn release_all(&mut self, attempt: AttemptId) {
         while self.release_some(attempt) {}
     }
 
     /// Frees some of what `attempt` holds in this range; answers whether there is more.
-    pub fn release_some(&mut self, attempt: AttemptId) -> bool {
+    pub(crate) fn release_some(&mut self, attempt: AttemptId) -> bool {
         let Some(held) = self.held.get_mut(&attempt) else { return false };
         let some = held.split_off(held.len().saturating_sub(RELEASED_AT_ONCE));
         let more = !held.is_empty();
@@ -564,7 +564,7 @@ impl LockTable {
     }
 
     /// Frees every place that `attempt` has in a queue. Rare: a wait was given up on another node.
-    pub fn leave_all(&mut self, attempt: AttemptId) {
+    pub(crate) fn leave_all(&mut self, attempt: AttemptId) {
         let keys: Vec<Key> =
             self.entries.iter().filter(|(_, e)| e.waiters.iter().any(|w| w.attempt == attempt)).map(|(k, _)| k.clone()).collect();
         for key in keys {
@@ -625,7 +625,7 @@ impl LockTable {
     }
 
     /// What a predecessor handed over.
-    pub fn taken_over(bytes: &[u8]) -> Result<Self, String> {
+    pub(crate) fn taken_over(bytes: &[u8]) -> Result<Self, String> {
         let all: Vec<(Key, AttemptId, LockStrength)> = postcard::from_bytes(bytes).map_err(|e| format!("lock table: {e}"))?;
         let mut table = LockTable::default();
         for (key, attempt, strength) in all {

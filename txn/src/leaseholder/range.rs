@@ -179,7 +179,7 @@ impl RangeState {
     }
 
     /// From now on versions below `horizon` may be gone.
-    pub fn note_collected(&self, horizon: Timestamp) {
+    pub(crate) fn note_collected(&self, horizon: Timestamp) {
         self.collected.fetch_max(horizon.as_raw(), Ordering::SeqCst);
     }
 
@@ -195,7 +195,7 @@ impl RangeState {
 
     /// The lease, if it covers `ts` (L1), and the span epoch of now: ask before looking at the span, so that what is proposed for keys that left with a
     /// split is refused when it is applied.
-    pub fn lease_at(&self, ts: Timestamp) -> Result<Lease, Blocked> {
+    pub(crate) fn lease_at(&self, ts: Timestamp) -> Result<Lease, Blocked> {
         let span_epoch = self.span_epoch.load(Ordering::Acquire);
         let lease = self.replica.lease().map_err(|e| Blocked::from(Refusal::NotLeaseholder(e)))?;
         if lease.term != self.term {
@@ -208,7 +208,7 @@ impl RangeState {
     }
 
     /// "Not here."
-    pub fn not_serving(&self) -> Blocked {
+    pub(crate) fn not_serving(&self) -> Blocked {
         let leader = self.replica.lease().err().and_then(|e| e.leader);
         Refusal::NotLeaseholder(NotLeaseholder { range: self.id, leader }).into()
     }
@@ -230,7 +230,7 @@ impl RangeState {
     }
 
     /// Whether all of `span` is served here now.
-    pub fn admit_span(&self, inner: &Inner, span: &Span) -> Result<(), Blocked> {
+    pub(crate) fn admit_span(&self, inner: &Inner, span: &Span) -> Result<(), Blocked> {
         if inner.ended {
             return Err(self.not_serving());
         }
@@ -241,7 +241,7 @@ impl RangeState {
     }
 
     /// Nothing goes on here: if that is so, lets replication close timestamps by itself.
-    pub fn go_idle(&self, enter: &mut dyn FnMut()) {
+    pub(crate) fn go_idle(&self, enter: &mut dyn FnMut()) {
         let mut inner = self.lock();
         if !inner.ended && inner.latches.is_empty() && inner.in_flight.is_empty() {
             inner.idle = true;
@@ -250,20 +250,20 @@ impl RangeState {
     }
 
     /// Something may be evaluated here from now on: what it writes lands above all that was closed meanwhile.
-    pub fn stir(&self, inner: &mut Inner) {
+    pub(crate) fn stir(&self, inner: &mut Inner) {
         if std::mem::take(&mut inner.idle) {
             inner.closed = inner.closed.max(self.replica.leave_idle());
         }
     }
 
     /// The least timestamp above all that is closed, for a write about to be evaluated.
-    pub fn above_closed(&self, inner: &mut Inner) -> Timestamp {
+    pub(crate) fn above_closed(&self, inner: &mut Inner) -> Timestamp {
         self.stir(inner);
         inner.closed.next()
     }
 
     /// Takes latches, all or none.
-    pub fn latch(self: &Arc<Self>, inner: &mut Inner, id: LatchId, mut spec: LatchSpec) -> Result<LatchGuard, Blocked> {
+    pub(crate) fn latch(self: &Arc<Self>, inner: &mut Inner, id: LatchId, mut spec: LatchSpec) -> Result<LatchGuard, Blocked> {
         self.stir(inner);
         debug_assert!(spec.changes.is_empty() || spec.writes.is_empty());
         let (keys, span) = if spec.changes.is_empty() { (&spec.writes, spec.write_span.as_ref()) } else { (&spec.changes, None) };
@@ -281,7 +281,7 @@ impl RangeState {
     }
 
     /// The end of some writer in `spans`. `None`: there is none, or the range is not served any more.
-    pub fn next_writer(&self, spans: &[Span]) -> Option<oneshot::Receiver<()>> {
+    pub(crate) fn next_writer(&self, spans: &[Span]) -> Option<oneshot::Receiver<()>> {
         let mut inner = self.lock();
         let writer = spans.iter().find_map(|span| inner.latches.writer_in(span)).filter(|_| !inner.ended)?;
         Some(inner.latches.wait(writer))
@@ -297,7 +297,7 @@ impl RangeState {
     }
 
     /// Registers `attempt` as waiting for the intent on `key`. Resolves `Err` when it is sent away.
-    pub fn wait_for_intent(&self, key: &Key, attempt: AttemptId) -> oneshot::Receiver<()> {
+    pub(crate) fn wait_for_intent(&self, key: &Key, attempt: AttemptId) -> oneshot::Receiver<()> {
         let (wake, woken) = oneshot::channel();
         let mut inner = self.lock();
         if !inner.ended {
@@ -366,7 +366,7 @@ impl RangeState {
     }
 
     /// Each attempt that waits for an intent, with the intent's key.
-    pub fn waits_for_intents(&self) -> Vec<(Key, AttemptId)> {
+    pub(crate) fn waits_for_intents(&self) -> Vec<(Key, AttemptId)> {
         let inner = self.lock();
         let open = |(key, waiters): (&Key, &Vec<(AttemptId, oneshot::Sender<()>)>)| {
             waiters.iter().filter(|(_, w)| !w.is_closed()).map(|(a, _)| (key.clone(), *a)).collect::<Vec<_>>()
@@ -421,14 +421,14 @@ impl RangeState {
     }
 
     /// Latches still held here are held in `heir` too, until they are released here.
-    pub fn pass_latches(&self, heir: &Arc<RangeState>) {
+    pub(crate) fn pass_latches(&self, heir: &Arc<RangeState>) {
         let mut inner = self.lock();
         let span = inner.span.clone();
         inner.pass_latches(&span, heir);
     }
 
     /// Nothing is written at or below `closed` any more.
-    pub fn raise_closed(&self, closed: Timestamp) {
+    pub(crate) fn raise_closed(&self, closed: Timestamp) {
         let mut inner = self.lock();
         inner.closed = inner.closed.max(closed);
     }
@@ -476,7 +476,7 @@ impl Inner {
     }
 
     /// Fixes a lower bound for the timestamp of a write being evaluated: `closed` stays below it until it is in the log.
-    pub fn begin_write(&mut self, guard: &mut LatchGuard, ts: Timestamp) {
+    pub(crate) fn begin_write(&mut self, guard: &mut LatchGuard, ts: Timestamp) {
         *self.in_flight.entry(ts).or_insert(0) += 1;
         guard.flight = Some(ts);
     }

@@ -54,7 +54,7 @@ impl ReadPool {
     }
 
     /// [`ReadPool::load`] for a caller that cannot await.
-    pub fn load_blocking(self: &Arc<Self>, engine: &Arc<dyn Engine>, misses: Vec<Miss>) {
+    pub(crate) fn load_blocking(self: &Arc<Self>, engine: &Arc<dyn Engine>, misses: Vec<Miss>) {
         let (report, done) = std::sync::mpsc::channel();
         self.submit(engine, misses, Report::Thread(report));
         disk_reads::blocking(|| done.recv()).unwrap_or_default().add_to_thread();

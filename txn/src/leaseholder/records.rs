@@ -24,9 +24,9 @@ use crate::record::{Record, Status};
 use crate::request::{Fate, Header, Response};
 
 /// A pending transaction that has given no sign of life for this long is abandoned.
-pub const PENDING_EXPIRES: Duration = Duration::from_secs(2);
+pub(crate) const PENDING_EXPIRES: Duration = Duration::from_secs(2);
 /// A staging one settles within a round trip or two; recovering a live one is safe, only unfriendly.
-pub const STAGING_EXPIRES: Duration = Duration::from_secs(1);
+pub(crate) const STAGING_EXPIRES: Duration = Duration::from_secs(1);
 
 /// What a look at a record leads to.
 enum Decision {

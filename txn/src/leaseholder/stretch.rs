@@ -41,7 +41,7 @@ impl Portion {
 
     /// A portion for a request that holds a latch meanwhile. On a thread of low priority it may take any time, and a program may compute for long over each
     /// row.
-    pub fn latched() -> Self {
+    pub(crate) fn latched() -> Self {
         Portion { until: heavy::is_heavy().then(|| Instant::now() + LATCHED_MAX), ..Portion::page() }
     }
 

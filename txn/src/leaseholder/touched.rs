@@ -33,7 +33,7 @@ impl RangeState {
     }
 
     /// A transaction of this node, whose client is at `gateway`, has read one row here, or a few from there on, without a request.
-    pub fn asked_at(&self, gateway: NodeId, key: &Key) {
+    pub(crate) fn asked_at(&self, gateway: NodeId, key: &Key) {
         if self.replica.asked_by(gateway) {
             let key = Key::copy_from_slice(key);
             self.replica.asked_for(Touched { first: key.clone(), last: key, writes: false });

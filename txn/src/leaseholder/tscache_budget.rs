@@ -27,7 +27,7 @@ impl Default for MarkBudget {
 }
 
 impl MarkBudget {
-    pub fn set_for_row_cache(&self, row_cache_bytes: usize) {
+    pub(crate) fn set_for_row_cache(&self, row_cache_bytes: usize) {
         self.set((row_cache_bytes / ROW_CACHE_DIVISOR).max(BYTES_MIN));
     }
 

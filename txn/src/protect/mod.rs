@@ -282,12 +282,12 @@ impl Protection {
 
     /// The horizon of this node's last collection, zero before the first. Nobody reads below it any more: by the argument above, a read that is allowed after
     /// its rows were read lies at or above it.
-    pub fn last_horizon(&self) -> Timestamp {
+    pub(crate) fn last_horizon(&self) -> Timestamp {
         Timestamp::from_raw(self.horizon.load(Ordering::Relaxed))
     }
 
     /// How far back that lies; `None` before the first.
-    pub fn horizon_age(&self, now: ClockInterval) -> Option<Duration> {
+    pub(crate) fn horizon_age(&self, now: ClockInterval) -> Option<Duration> {
         let horizon = self.last_horizon();
         (horizon > Timestamp::ZERO).then(|| now.latest.since(horizon))
     }

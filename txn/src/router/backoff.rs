@@ -23,7 +23,7 @@ impl Backoff {
     }
 
     /// Counts the last try as one timeout at most. A request may run or wait for a lock for longer, in a range that is available.
-    pub fn discount_long_try(&mut self) -> &mut Self {
+    pub(crate) fn discount_long_try(&mut self) -> &mut Self {
         let tried = std::mem::replace(&mut self.tried, Instant::now());
         self.deadline += tried.elapsed().saturating_sub(CALL_TIMEOUT);
         self
@@ -43,7 +43,7 @@ impl Backoff {
 
     /// The same for a request about `key`. If a replica on this node takes part in the range and has lost its leader, there is nobody to ask: it
     /// will be among the first to know the next one, and the pause ends when it does.
-    pub async fn pause_at(&mut self, router: &Router, key: &[u8], what: &str) -> Result<(), KvError> {
+    pub(crate) async fn pause_at(&mut self, router: &Router, key: &[u8], what: &str) -> Result<(), KvError> {
         match router.quorum_loss(key) {
             Some(gone) if gone.for_long || Instant::now() >= self.deadline => return Err(KvError::Unavailable(gone.words)),
             Some(_) => {}

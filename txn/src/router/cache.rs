@@ -77,7 +77,7 @@ impl RangeCache {
     }
 
     /// Learns what somebody near has heard of a range, and who leads it if he knows, unless that has led nowhere before.
-    pub fn insert_hint(&mut self, descriptor: &RangeDescriptor, leader: Option<NodeId>) {
+    pub(crate) fn insert_hint(&mut self, descriptor: &RangeDescriptor, leader: Option<NodeId>) {
         if self.refuted.get(&descriptor.id).is_some_and(|generation| *generation >= descriptor.generation) {
             return;
         }
@@ -98,14 +98,14 @@ impl RangeCache {
     }
 
     /// Notes which node probably leads a range, until an answer confirms or corrects it.
-    pub fn guess_leader(&mut self, range: RangeId, likely: Option<NodeId>) {
+    pub(crate) fn guess_leader(&mut self, range: RangeId, likely: Option<NodeId>) {
         if let Some(cached) = self.of_range(range).filter(|cached| cached.tries == 0) {
             cached.likely = likely;
         }
     }
 
     /// Whether nobody has said who leads a range.
-    pub fn is_guess(&self, range: RangeId) -> bool {
+    pub(crate) fn is_guess(&self, range: RangeId) -> bool {
         self.ends.get(&range).and_then(|end| self.by_end.get(end)).is_some_and(|slot| slot.cached.leaseholder.is_none())
     }
 
@@ -181,7 +181,7 @@ impl RangeCache {
     }
 
     /// Somebody refused and named the leaseholder, or did not know it.
-    pub fn redirect(&mut self, range: RangeId, leader: Option<NodeId>) {
+    pub(crate) fn redirect(&mut self, range: RangeId, leader: Option<NodeId>) {
         let Some(cached) = self.of_range(range) else { return };
         (cached.leaseholder, cached.likely) = (leader, None);
         cached.tries = cached.tries.wrapping_add(1);
@@ -193,7 +193,7 @@ impl RangeCache {
     }
 
     /// The node asked last does not answer.
-    pub fn next_target(&mut self, range: RangeId) {
+    pub(crate) fn next_target(&mut self, range: RangeId) {
         self.redirect(range, None);
     }
 }

@@ -52,12 +52,12 @@ pub struct Live {
 
 impl Live {
     /// A verdict that was carried out, or came too late, counts no more: an owner of session locks lives on.
-    pub fn acquit(&self) {
+    pub(crate) fn acquit(&self) {
         *self.verdict.lock() = None;
     }
 
     /// Resolves when this attempt was chosen as the victim of a deadlock.
-    pub async fn condemned(&self) -> KvError {
+    pub(crate) async fn condemned(&self) -> KvError {
         loop {
             let told = self.told.notified();
             if let Some(error) = self.verdict.lock().clone() {

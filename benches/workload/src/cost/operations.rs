@@ -9,7 +9,7 @@ use tokio_postgres::Error;
 use crate::frame::connect::{Session, is_retry};
 
 /// Ids of one range of the table, from a multiple of this.
-pub const RANGE_ROWS: i32 = 1000;
+pub(crate) const RANGE_ROWS: i32 = 1000;
 /// Rows that writes and reads go round in, so that an operation does not meet what its predecessor is still tidying up.
 const AROUND: i32 = 40;
 /// Where each use of a range has its rows.

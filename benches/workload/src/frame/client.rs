@@ -91,7 +91,7 @@ pub async fn clients<U: User>(
 }
 
 /// The seed of the `n`th user of a run.
-pub fn seed_of(seed: u64, n: usize) -> u64 {
+pub(crate) fn seed_of(seed: u64, n: usize) -> u64 {
     seed.wrapping_mul(0x9e37_79b9_7f4a_7c15).wrapping_add(n as u64)
 }
 
@@ -135,7 +135,7 @@ impl<U: User> Client<U> {
 }
 
 /// The same transaction until it is through: what the server could not serialize begins again, and is counted.
-pub async fn until_through<F>(session: &Session, stats: &Stats, kind: usize, run: impl Fn() -> F) -> Result<Done, Error>
+pub(crate) async fn until_through<F>(session: &Session, stats: &Stats, kind: usize, run: impl Fn() -> F) -> Result<Done, Error>
 where
     F: Future<Output = Result<Done, Error>>,
 {

@@ -15,7 +15,7 @@ use super::gateway::{Gateway, advice, explain};
 /// How long connecting is tried.
 const CONNECT_FOR: Duration = Duration::from_secs(30);
 /// Between two attempts.
-pub const CONNECT_PAUSE: Duration = Duration::from_millis(200);
+pub(crate) const CONNECT_PAUSE: Duration = Duration::from_millis(200);
 /// How long one attempt to come back may take: a server that died in the middle of it never answers.
 const RETURN_FOR: Duration = Duration::from_secs(5);
 
@@ -142,15 +142,15 @@ impl Reconnecting {
 }
 
 /// Whether the transaction should simply be tried again: serialization failures and deadlocks.
-pub fn is_retry(error: &Error) -> bool {
+pub(crate) fn is_retry(error: &Error) -> bool {
     matches!(error.code(), Some(code) if *code == SqlState::T_R_SERIALIZATION_FAILURE || *code == SqlState::T_R_DEADLOCK_DETECTED)
 }
 
 /// What a transaction is counted as that found no session to run in.
-pub const NO_CONNECTION: &str = "no connection";
+pub(crate) const NO_CONNECTION: &str = "no connection";
 
 /// A short name for an error, to count by: the SQLSTATE, or what happened to the connection.
-pub fn error_name(error: &Error) -> String {
+pub(crate) fn error_name(error: &Error) -> String {
     match error.code() {
         Some(code) => code.code().to_owned(),
         None if error.is_closed() => "connection closed".into(),

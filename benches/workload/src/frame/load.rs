@@ -19,7 +19,7 @@ use super::gateway::Gateway;
 const CHUNK_BYTES: usize = 256 << 10;
 
 /// Loads `parts`, in order, over `connections` sessions dealt to the gateways in turn; `load` loads one and answers its rows. Answers all rows.
-pub async fn load_parts<P, L>(urls: &[Gateway], connections: usize, mut parts: Vec<P>, load: L) -> Result<u64>
+pub(crate) async fn load_parts<P, L>(urls: &[Gateway], connections: usize, mut parts: Vec<P>, load: L) -> Result<u64>
 where
     P: std::fmt::Debug + Copy + Send + Sync + 'static,
     L: for<'a> Fn(&'a Session, P) -> BoxFuture<'a, Result<u64, Error>> + Clone + Send + Sync + 'static,
@@ -93,6 +93,6 @@ pub struct Numbers {
 }
 
 /// `0..n` in parts of at most `size`.
-pub fn number_parts(n: u64, size: u64) -> Vec<Numbers> {
+pub(crate) fn number_parts(n: u64, size: u64) -> Vec<Numbers> {
     (0..n.div_ceil(size.max(1))).map(|part| Numbers { from: part * size, to: ((part + 1) * size).min(n) }).collect()
 }

@@ -85,7 +85,7 @@ impl Outcome {
     }
 
     /// Whether nothing failed, and the run is worth its figures.
-    pub fn is_clean(&self) -> bool {
+    pub(crate) fn is_clean(&self) -> bool {
         self.faults.is_empty() && self.summary.kinds.iter().all(|k| k.failures() == 0)
     }
 

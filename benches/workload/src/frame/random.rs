@@ -60,7 +60,7 @@ impl Zipf {
 }
 
 /// Scatters ranks over the key space (FNV-1a, 64 bits, as YCSB does).
-pub fn scatter(rank: u64) -> u64 {
+pub(crate) fn scatter(rank: u64) -> u64 {
     rank.to_le_bytes().iter().fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3))
 }
 

@@ -136,7 +136,7 @@ impl Latencies {
     }
 
     /// A percentile in milliseconds.
-    pub fn millis_at(&self, percentile: f64) -> f64 {
+    pub(crate) fn millis_at(&self, percentile: f64) -> f64 {
         self.0.value_at_percentile(percentile) as f64 / 1000.0
     }
 }
@@ -193,7 +193,7 @@ impl Stats {
     }
 
     /// Whether it counts now.
-    pub fn is_measuring(&self) -> bool {
+    pub(crate) fn is_measuring(&self) -> bool {
         self.with(|inner| inner.phase == Phase::Measured)
     }
 
@@ -273,7 +273,7 @@ impl Stats {
     }
 
     /// Transactions done in the last whole second, by kind.
-    pub fn last_second(&self) -> Vec<u32> {
+    pub(crate) fn last_second(&self) -> Vec<u32> {
         self.with(|inner| {
             let second = inner.start.elapsed().as_secs() as usize;
             second.checked_sub(1).and_then(|s| inner.seconds.get(s).cloned()).unwrap_or_else(|| vec![0; self.names.len()])
@@ -379,7 +379,7 @@ pub struct KindSummary {
 }
 
 /// Percentiles of [`KindSummary::distribution_ms`].
-pub const DISTRIBUTION: [f64; 14] = [1.0, 5.0, 10.0, 20.0, 30.0, 40.0, 50.0, 60.0, 70.0, 80.0, 90.0, 95.0, 99.0, 99.9];
+pub(crate) const DISTRIBUTION: [f64; 14] = [1.0, 5.0, 10.0, 20.0, 30.0, 40.0, 50.0, 60.0, 70.0, 80.0, 90.0, 95.0, 99.0, 99.9];
 
 impl KindSummary {
     fn new(name: &str, kind: &Kind, seconds: f64) -> Self {

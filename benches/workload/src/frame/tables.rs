@@ -70,14 +70,14 @@ impl Schema<'_> {
     }
 
     /// Fails if the name of one of the tables stands for another object.
-    pub async fn ensure_own(&self, session: &Session) -> Result<()> {
+    pub(crate) async fn ensure_own(&self, session: &Session) -> Result<()> {
         let mut objects = self.objects(session).await?;
         objects.retain(|object| !object.is_index_name);
         self.refuse_foreign(&objects)
     }
 
     /// Drops the workload's own tables, all or none, and names the objects that it keeps.
-    pub async fn drop_own(&self, session: &Session) -> Result<()> {
+    pub(crate) async fn drop_own(&self, session: &Session) -> Result<()> {
         let mut own = Vec::new();
         for object in self.objects(session).await?.into_iter().filter(|object| !object.is_index_name) {
             if object.is_own {

@@ -42,7 +42,7 @@ impl Share {
     }
 
     /// Whether it is beyond its bounds by more than chance.
-    pub fn is_wrong(&self) -> bool {
+    pub(crate) fn is_wrong(&self) -> bool {
         self.value + Z * self.deviation < self.low || self.value - Z * self.deviation > self.high
     }
 

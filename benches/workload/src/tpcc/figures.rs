@@ -17,13 +17,13 @@ use crate::frame::outcome::Outcome;
 use crate::frame::stats::{KindSummary, Summary};
 
 /// Stands wherever a figure stands.
-pub const BASIS: &str = "derived from TPC-C, not audited, not comparable with published results";
+pub(crate) const BASIS: &str = "derived from TPC-C, not audited, not comparable with published results";
 /// New-Orders a minute and warehouse that users who type and think can reach with any mix that is allowed (4.2.2).
 const PACED_TPMC_MAX: f64 = 12.86;
 /// Limits of the 90th percentile in seconds, by kind (5.2.5.7; 2.7.2.2 for what is deferred).
 const LIMITS_SECONDS: [u64; 6] = [5, 5, 5, 5, 20, 80];
 /// A ramp that is long enough for users who type and think: three of their turns.
-pub const PACED_RAMP_SECONDS: u64 = 60;
+pub(crate) const PACED_RAMP_SECONDS: u64 = 60;
 /// A run whose figure chance moves by more than this share is called short.
 const SHORT: f64 = 0.1;
 /// Measurements of several load generators that overlap by less than this share are no common measurement.
@@ -62,7 +62,7 @@ impl Setup {
     }
 
     /// Whether there are transactions of this kind.
-    pub fn expects(&self, kind: usize) -> bool {
+    pub(crate) fn expects(&self, kind: usize) -> bool {
         if kind == DEFERRED { self.deliveries == Mode::Deferred && self.mix.has(QUEUED) } else { self.mix.has(kind) }
     }
 

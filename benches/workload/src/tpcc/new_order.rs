@@ -81,7 +81,7 @@ impl NewOrder {
     }
 
     /// Whether it has an item that nobody sells.
-    pub fn is_wrong(&self) -> bool {
+    pub(crate) fn is_wrong(&self) -> bool {
         self.lines.iter().any(|line| line.item > ITEMS)
     }
 
@@ -96,12 +96,12 @@ impl NewOrder {
     }
 
     /// The warehouse of each line.
-    pub fn suppliers(&self) -> impl Iterator<Item = i32> {
+    pub(crate) fn suppliers(&self) -> impl Iterator<Item = i32> {
         self.lines.iter().map(|line| line.supplier)
     }
 
     /// Lines that another warehouse supplies.
-    pub fn remote_lines(&self) -> usize {
+    pub(crate) fn remote_lines(&self) -> usize {
         self.lines.iter().filter(|line| line.supplier != self.warehouse).count()
     }
 

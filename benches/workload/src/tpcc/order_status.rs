@@ -40,7 +40,7 @@ impl OrderStatus {
     }
 
     /// Whether the customer is named.
-    pub fn is_by_name(&self) -> bool {
+    pub(crate) fn is_by_name(&self) -> bool {
         self.who.is_name()
     }
 

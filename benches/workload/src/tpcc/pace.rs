@@ -47,7 +47,7 @@ impl Mix {
     }
 
     /// New-Orders a minute of one terminal on a server without latency, in the mean.
-    pub fn new_orders_a_minute(&self, wait: f64) -> f64 {
+    pub(crate) fn new_orders_a_minute(&self, wait: f64) -> f64 {
         60.0 / (self.cycle_seconds() * wait) * f64::from(self.0[0]) / f64::from(self.cards())
     }
 }

@@ -103,12 +103,12 @@ impl Payment {
     }
 
     /// Whether the customer is one of another warehouse.
-    pub fn is_remote(&self) -> bool {
+    pub(crate) fn is_remote(&self) -> bool {
         self.customer_warehouse != self.warehouse
     }
 
     /// Whether the customer is named.
-    pub fn is_by_name(&self) -> bool {
+    pub(crate) fn is_by_name(&self) -> bool {
         self.who.is_name()
     }
 

@@ -30,7 +30,7 @@ pub fn last_name(rng: &mut impl Rng) -> String {
 }
 
 /// The last name of a customer that is loaded.
-pub fn loaded_last_name(rng: &mut impl Rng, customer: i32) -> String {
+pub(crate) fn loaded_last_name(rng: &mut impl Rng, customer: i32) -> String {
     if customer <= 1000 { name_of(customer - 1) } else { name_of(nurand(rng, 255, LOAD_LAST, 0, 999)) }
 }
 

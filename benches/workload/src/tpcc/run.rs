@@ -23,7 +23,7 @@ use crate::frame::run::{Course, Task, run};
 use crate::frame::stats::Stats;
 
 /// Terminals of a warehouse whose users type and think (4.2.2).
-pub const TERMINALS: i32 = 10;
+pub(crate) const TERMINALS: i32 = 10;
 
 /// How to run.
 #[derive(Clone, Debug)]

@@ -74,7 +74,7 @@ pub async fn foreign_keys(session: &Session) -> Result<Vec<ForeignKey>> {
 }
 
 /// Drops them.
-pub async fn drop_foreign_keys(session: &Session, all: &[ForeignKey]) -> Result<()> {
+pub(crate) async fn drop_foreign_keys(session: &Session, all: &[ForeignKey]) -> Result<()> {
     for ForeignKey { table, name } in all {
         let statement = format!("alter table {table} drop constraint \"{}\"", name.replace('"', "\"\""));
         session.client.batch_execute(&statement).await.context(statement)?;

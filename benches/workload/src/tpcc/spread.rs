@@ -37,7 +37,7 @@ pub async fn split(session: &Session, warehouses: i32) -> Result<()> {
 }
 
 /// Spreads the ranges over the nodes. Where the server does so by itself it is given the time for it. Answers how many ranges each node leads.
-pub async fn scatter(session: &Session) -> Result<BTreeMap<String, usize>> {
+pub(crate) async fn scatter(session: &Session) -> Result<BTreeMap<String, usize>> {
     for table in TABLES {
         match session.client.batch_execute(&format!("alter table {table} scatter")).await {
             Ok(()) => {}

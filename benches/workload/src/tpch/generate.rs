@@ -264,7 +264,7 @@ fn retail_cents(part: u64) -> i64 {
 }
 
 /// Eight of 32 keys are used (4.2.3).
-pub fn order_key(number: u64) -> u64 {
+pub(crate) fn order_key(number: u64) -> u64 {
     (number - 1) / 8 * 32 + (number - 1) % 8 + 1
 }
 

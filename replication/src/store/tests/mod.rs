@@ -278,7 +278,7 @@ impl World {
     }
 
     /// Waits until somebody other than `not` holds the lease of `range`; answers who, and how long it took.
-    pub async fn await_lease(&self, range: RangeId, not: Option<NodeId>) -> (NodeId, Duration) {
+    pub(crate) async fn await_lease(&self, range: RangeId, not: Option<NodeId>) -> (NodeId, Duration) {
         let start = tokio::time::Instant::now();
         loop {
             if let Some((node, _)) = self.leaseholder(range).filter(|(n, _)| Some(*n) != not) {

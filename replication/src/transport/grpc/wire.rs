@@ -128,7 +128,7 @@ pub(super) fn queue(envelopes_max: usize, bytes_max: usize) -> (QueueSender, Que
 
 impl QueueSender {
     /// Puts `outgoing` in the queue; `false` if it is full or closed.
-    pub fn offer(&self, outgoing: Outgoing) -> bool {
+    pub(crate) fn offer(&self, outgoing: Outgoing) -> bool {
         let len = outgoing.envelope.body.len();
         let before = self.bytes.fetch_add(len, Relaxed);
         // A body larger than the limit is let in when it is alone.

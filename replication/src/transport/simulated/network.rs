@@ -219,7 +219,7 @@ impl SimulatedNetwork {
     }
 
     /// The same for a process that knows only of an older version, or keeps what it learns over its starts.
-    pub fn attach_at(
+    pub(crate) fn attach_at(
         &self,
         address: &str,
         region: &str,
@@ -252,14 +252,14 @@ impl SimulatedNetwork {
     }
 
     /// Starts node `node` at the address `sim:<node>`: [`Self::attach`] for tests that hand out ids themselves.
-    pub fn add_node(&self, node: NodeId, region: &str, clock: Clock, tasks: TaskGroup) -> Arc<SimulatedTransport> {
+    pub(crate) fn add_node(&self, node: NodeId, region: &str, clock: Clock, tasks: TaskGroup) -> Arc<SimulatedTransport> {
         let transport = self.attach(&format!("sim:{node}"), region, clock, tasks);
         transport.assume_identity(node);
         transport
     }
 
     /// Makes every node that has an id known to every other.
-    pub fn connect_all(&self) {
+    pub(crate) fn connect_all(&self) {
         let state = self.shared.state.lock();
         let known: BTreeMap<NodeId, Arc<str>> = state.sites.iter().filter(|(_, s)| s.up).map(|(a, s)| (s.node, a.clone())).collect();
         for site in state.sites.values().filter(|s| s.up) {

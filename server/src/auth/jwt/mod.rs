@@ -125,7 +125,7 @@ pub(crate) fn metrics(verifier: Option<&TokenVerifier>) -> [Metric; 2] {
 }
 
 /// Whether a password has the form of a token.
-pub fn is_token(password: &str) -> bool {
+pub(crate) fn is_token(password: &str) -> bool {
     jsonwebtoken::decode_header(password).is_ok()
 }
 

@@ -1,6 +1,6 @@
 //! Tables in the ways in which people save them, made from clean ones. For tests, of COPY too: only the standard library is used here.
 
-pub mod workbook;
+pub(crate) mod workbook;
 
 /// A clean table.
 #[derive(Clone, Debug)]

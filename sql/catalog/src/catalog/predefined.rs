@@ -17,11 +17,11 @@ pub const WRITE_ALL_DATA: Oid = 6182;
 /// Is in the next three.
 pub const MONITOR: Oid = 3373;
 /// Sees all settings.
-pub const READ_ALL_SETTINGS: Oid = 3374;
+pub(crate) const READ_ALL_SETTINGS: Oid = 3374;
 /// Sees all statistics, and what others do.
 pub const READ_ALL_STATS: Oid = 3375;
 /// Calls functions that may lock tables for long.
-pub const STAT_SCAN_TABLES: Oid = 3377;
+pub(crate) const STAT_SCAN_TABLES: Oid = 3377;
 /// Cancels statements of others and ends their sessions.
 pub const SIGNAL_BACKEND: Oid = 4200;
 /// Runs CHECKPOINT.

@@ -47,7 +47,7 @@ pub fn in_extension_schema(schema: &str, name: &str) -> Option<SystemTable> {
 }
 
 /// Whether a function resets statistics. As in PostgreSQL, `PUBLIC` may not execute it until that is granted.
-pub fn is_reset_function(function: Oid) -> bool {
+pub(crate) fn is_reset_function(function: Oid) -> bool {
     const PG_STAT_RESET: Oid = 2274;
     const PG_STAT_RESET_SINGLE_TABLE_COUNTERS: Oid = 3776;
     const PG_STAT_STATEMENTS_RESET: Oid = 63_900;

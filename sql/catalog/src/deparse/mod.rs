@@ -96,7 +96,7 @@ pub fn column_parts(expr: &Expr) -> Option<&[ast::Ident]> {
 }
 
 /// The column's name, if the expression is one.
-pub fn is_plain_column(expr: &Expr) -> Option<&str> {
+pub(crate) fn is_plain_column(expr: &Expr) -> Option<&str> {
     Some(&column_parts(expr)?.last()?.value)
 }
 

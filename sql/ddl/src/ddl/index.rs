@@ -189,7 +189,7 @@ impl DdlRun<'_> {
     }
 
     /// Opens a filled index to readers.
-    pub fn publish_index(&mut self, table: Oid, index: u32) {
+    pub(crate) fn publish_index(&mut self, table: Oid, index: u32) {
         let Some(relation) = self.catalog().relations.get(&table) else { return };
         let mut relation = relation.as_ref().clone();
         if let RelationKind::Table(t) = &mut relation.kind
@@ -225,7 +225,7 @@ impl DdlRun<'_> {
     }
 
     /// Takes back an index that could not be filled.
-    pub fn remove_unfilled_index(&mut self, table: Oid, index: u32) {
+    pub(crate) fn remove_unfilled_index(&mut self, table: Oid, index: u32) {
         let Some(relation) = self.catalog().relations.get(&table) else { return };
         // Filled after all, by a rewrite or by a commit whose answer was lost: it stays, and so do its entries.
         if relation.table().is_some_and(|t| t.indexes.iter().any(|i| i.id == index && i.state == IndexState::Public)) {

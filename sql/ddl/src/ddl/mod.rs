@@ -111,7 +111,7 @@ use remove::dependents;
 /// Most columns a table may have (PostgreSQL: 1600).
 pub const MAX_COLUMNS: usize = 1600;
 /// Most key columns of an index (PostgreSQL: 32).
-pub const MAX_INDEX_COLUMNS: usize = 32;
+pub(crate) const MAX_INDEX_COLUMNS: usize = 32;
 
 /// Work on rows that a schema change leaves to the session, to be done in the same transaction, in order.
 #[derive(Clone, Debug, PartialEq)]

@@ -70,7 +70,7 @@ impl DdlRun<'_> {
     }
 
     /// After ATTACH or DETACH PARTITION: the columns of `root` and of its partitions have the ids of another table than `before`.
-    pub fn renumber_pinned_columns(&mut self, before: &CatalogSnapshot, root: Oid) -> Result<()> {
+    pub(crate) fn renumber_pinned_columns(&mut self, before: &CatalogSnapshot, root: Oid) -> Result<()> {
         let after = self.catalog().clone();
         let table = after.relations.get(&root).and_then(|r| after.relations.get(&r.partition.as_ref().map_or(root, |of| of.table)));
         let below = table.and_then(|table| division(table, root)).map(parts).unwrap_or_default();

@@ -15,7 +15,7 @@ use crate::rights::ObjectKind;
 use crate::types::{DataType, NO_TYPMOD};
 
 /// The default of the hidden key of a table without a primary key.
-pub const ROWID_DEFAULT: &str = "unique_rowid()";
+pub(crate) const ROWID_DEFAULT: &str = "unique_rowid()";
 
 /// Whether the elements of a table declare a generation expression for this column.
 fn declares_expression(elements: &[TableElement], name: &str) -> bool {

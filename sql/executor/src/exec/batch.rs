@@ -79,7 +79,7 @@ impl RowBatch {
         debug_assert_eq!(self.datums.len(), self.width * self.len);
     }
     /// Appends `left ++ right`.
-    pub fn push_pair(&mut self, left: &[Datum], right: &[Datum]) {
+    pub(crate) fn push_pair(&mut self, left: &[Datum], right: &[Datum]) {
         self.datums.extend_from_slice(left);
         self.datums.extend_from_slice(right);
         self.len += 1;
@@ -91,7 +91,7 @@ impl RowBatch {
         self.len += 1;
     }
     /// Appends `nulls ++ right`.
-    pub fn push_padded_left(&mut self, nulls: usize, right: &[Datum]) {
+    pub(crate) fn push_padded_left(&mut self, nulls: usize, right: &[Datum]) {
         self.datums.extend(std::iter::repeat_n(Datum::Null, nulls));
         self.datums.extend_from_slice(right);
         self.len += 1;

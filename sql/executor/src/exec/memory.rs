@@ -12,7 +12,7 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::types::limits;
 
 /// Bytes a query may hold before its operators spill.
-pub const DEFAULT_WORK_MEM_BYTES: usize = 64 * 1024 * 1024;
+pub(crate) const DEFAULT_WORK_MEM_BYTES: usize = 64 * 1024 * 1024;
 /// An operator that holds less does not spill for the node's sake: merging shorter runs would take more memory than it saves.
 const NODE_SPILL_BYTES_MIN: usize = 4 << 20;
 

@@ -112,7 +112,7 @@ fn may_run_routine(node: &Node) -> bool {
 }
 
 /// Whether something in `plan` can be settled for a run.
-pub fn can_settle(plan: &Plan) -> bool {
+pub(crate) fn can_settle(plan: &Plan) -> bool {
     if plan.cost < SETTLED_PLAN_COST.get() {
         return false;
     }

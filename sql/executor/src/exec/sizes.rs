@@ -55,7 +55,7 @@ impl Size {
 }
 
 /// Whether [`call`] evaluates the function of this name.
-pub fn is_size_function(name: &str) -> bool {
+pub(crate) fn is_size_function(name: &str) -> bool {
     matches!(
         name,
         "pg_relation_size" | "pg_table_size" | "pg_indexes_size" | "pg_total_relation_size" | "pg_database_size" | "pg_tablespace_size"

@@ -20,7 +20,7 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::types::Datum;
 
 /// A limit for a [`SpillArea`] whose caller knows no better one. Sessions take `temp_file_limit`.
-pub const DEFAULT_SPILL_BYTES: u64 = 16 * 1024 * 1024 * 1024;
+pub(crate) const DEFAULT_SPILL_BYTES: u64 = 16 * 1024 * 1024 * 1024;
 
 /// Temporary files that all queries of this process have open, and may have: they count against its limit of open files.
 static FILES_OPEN: AtomicUsize = AtomicUsize::new(0);
@@ -32,7 +32,7 @@ pub fn set_files_max(files: usize) {
 }
 
 /// How many files one sort merges at a time, `most` at most: some queries at once must find room.
-pub fn merge_fan_in(most: usize) -> usize {
+pub(crate) fn merge_fan_in(most: usize) -> usize {
     (FILES_MAX.load(Ordering::Relaxed) / 8).clamp(4, most)
 }
 
@@ -180,7 +180,7 @@ impl SpillWriter {
         self.push_with(|frame| value::encode_spill(row, frame))
     }
     /// Appends a row that `encode` writes.
-    pub fn push_with(&mut self, encode: impl FnOnce(&mut Vec<u8>)) -> Result<()> {
+    pub(crate) fn push_with(&mut self, encode: impl FnOnce(&mut Vec<u8>)) -> Result<()> {
         encode(&mut self.frame);
         self.frame_rows += 1;
         self.rows += 1;
@@ -273,7 +273,7 @@ impl SpillReader {
         Ok(())
     }
     /// Whether the file is no larger than one batch, which takes memory however it is read.
-    pub fn is_one_batch(&self) -> bool {
+    pub(crate) fn is_one_batch(&self) -> bool {
         self.rows <= BATCH_ROWS as u64 && self.bytes <= BATCH_BYTES as u64
     }
     /// Rows in all.

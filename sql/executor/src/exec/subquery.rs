@@ -210,7 +210,7 @@ pub async fn project(exprs: &[&Expr], suspending: bool, input: &RowBatch, cx: &m
 }
 
 /// As [`project`], but stops early if the results are wide. The rows that are left are returned too.
-pub async fn project_part(
+pub(crate) async fn project_part(
     exprs: &[&Expr],
     suspending: bool,
     mut input: RowBatch,

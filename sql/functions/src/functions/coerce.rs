@@ -76,7 +76,7 @@ fn is_user_cast(from: DataType, to: DataType) -> bool {
 }
 
 /// Whether PostgreSQL converts silently in any expression.
-pub fn implicit_cast(from: DataType, to: DataType) -> bool {
+pub(crate) fn implicit_cast(from: DataType, to: DataType) -> bool {
     // The vector types are arrays without element-wise casts into them.
     if matches!(to, DataType::INT2VECTOR | DataType::OIDVECTOR) {
         return from == to || from == DataType::UNKNOWN;

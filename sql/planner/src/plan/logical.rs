@@ -262,13 +262,13 @@ impl Subquery {
 }
 
 /// A placeholder for a subquery of the table, without its size and volatility. [`Subquery::reference`] adds them.
-pub fn subquery_expr(index: usize, kind: SubqueryKind, correlated: bool, ty: DataType) -> Expr {
+pub(crate) fn subquery_expr(index: usize, kind: SubqueryKind, correlated: bool, ty: DataType) -> Expr {
     let plan = Plan { node: Node::CteScan { cte: index }, columns: Vec::new(), rows: 0.0, cost: 0.0, guarantees: None };
     Expr::Subquery { plan: Arc::new(plan), kind, correlated, volatile: false, ty }
 }
 
 /// The index of a subquery placeholder.
-pub fn subquery_ref(plan: &Plan) -> usize {
+pub(crate) fn subquery_ref(plan: &Plan) -> usize {
     match plan.node {
         Node::CteScan { cte } => cte,
         _ => usize::MAX,
@@ -570,7 +570,7 @@ impl Rel {
     }
 
     /// Calls `f` on each child node, to change it.
-    pub fn inputs_mut(&mut self, f: &mut dyn FnMut(&mut Rel)) {
+    pub(crate) fn inputs_mut(&mut self, f: &mut dyn FnMut(&mut Rel)) {
         match self {
             Rel::OneRow | Rel::Empty { .. } | Rel::Values { .. } | Rel::Table(_) | Rel::System { .. } | Rel::Function { .. } => {}
             Rel::CteScan { .. } | Rel::WorkTable { .. } => {}

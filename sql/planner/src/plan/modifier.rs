@@ -57,7 +57,7 @@ impl Modifiers<'_> {
     }
 
     /// Whether values of `character` can be equal although their numbers of trailing blanks differ.
-    pub fn has_uneven_padding(self, e: &Expr) -> bool {
+    pub(crate) fn has_uneven_padding(self, e: &Expr) -> bool {
         let is_null = matches!(e, Expr::Const { value: Datum::Null, .. });
         e.ty().base() == DataType::BPCHAR && !is_null && e.ty().base_with(self.of(e)).1 == NO_TYPMOD
     }

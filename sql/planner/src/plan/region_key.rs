@@ -76,7 +76,7 @@ fn is_fixed(expr: &Expr) -> bool {
 }
 
 /// Whether equal values of the two types have the same bytes in a key.
-pub fn has_same_keys(a: DataType, b: DataType) -> bool {
+pub(crate) fn has_same_keys(a: DataType, b: DataType) -> bool {
     let are_among = |types: &[DataType]| types.contains(&a) && types.contains(&b);
     a == b || are_among(&[DataType::INT2, DataType::INT4, DataType::INT8]) || are_among(&[DataType::TEXT, DataType::VARCHAR])
 }

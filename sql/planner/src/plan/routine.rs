@@ -96,7 +96,7 @@ impl Callee {
     }
 
     /// The first argument of the call.
-    pub fn to_expr(&self) -> Expr {
+    pub(crate) fn to_expr(&self) -> Expr {
         let column = |(name, ty, typmod): &(String, DataType, i32)| record([Datum::text(name), Datum::Oid(ty.0), Datum::Int4(*typmod)]);
         let parameters = record(self.parameters.iter().map(|ty| Datum::Oid(ty.0)));
         let columns = record(self.columns.iter().map(column));

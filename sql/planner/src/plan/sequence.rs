@@ -26,7 +26,7 @@ static IDENTITY: FunctionDef = FunctionDef {
 };
 
 /// A call of `nextval` as identity columns make it.
-pub fn of_identity(call: Expr) -> Expr {
+pub(crate) fn of_identity(call: Expr) -> Expr {
     match call {
         Expr::ExecutorCall { args, ty, .. } => Expr::ExecutorCall { function: FunctionRef(&IDENTITY), args, ty },
         other => other,

@@ -13,7 +13,7 @@ use super::logical::{ColId, Rel, children, substitute};
 const INLINED_DEPTH_MAX: usize = 200;
 
 /// The number of nodes of a bound expression, those of its subqueries included.
-pub fn of_expr(expr: &Expr) -> usize {
+pub(crate) fn of_expr(expr: &Expr) -> usize {
     let mut size = match expr {
         Expr::Subquery { plan, .. } => (plan.cost as usize).max(1),
         _ => 1,
@@ -23,7 +23,7 @@ pub fn of_expr(expr: &Expr) -> usize {
 }
 
 /// The number of nodes of a tree and its expressions.
-pub fn of_tree(rel: &Rel) -> usize {
+pub(crate) fn of_tree(rel: &Rel) -> usize {
     let mut size: usize = 1;
     rel.exprs(&mut |expr| size = size.saturating_add(of_expr(expr)));
     rel.inputs(&mut |input| size = size.saturating_add(of_tree(input)));
@@ -44,7 +44,7 @@ fn count_uses(expr: &Expr, uses: &mut FxHashMap<ColId, usize>) {
 }
 
 /// Whether the columns of `expr` can be replaced by their definitions with at most `copies_max` nodes in repeated copies.
-pub fn can_inline(expr: &Expr, definitions: &[(ColId, Expr)], copies_max: usize) -> bool {
+pub(crate) fn can_inline(expr: &Expr, definitions: &[(ColId, Expr)], copies_max: usize) -> bool {
     let mut uses = FxHashMap::default();
     count_uses(expr, &mut uses);
     let (mut copies, mut deepest) = (0usize, 1);

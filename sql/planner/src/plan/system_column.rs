@@ -6,17 +6,17 @@ use crate::types::codec::encode_row;
 use crate::types::{DataType, Datum};
 
 /// `()`: the low 32 bits of the transaction's ID.
-pub static CURRENT_XID: FunctionDef = executor("current_xid", DataType::XID, Volatility::Stable);
+pub(crate) static CURRENT_XID: FunctionDef = executor("current_xid", DataType::XID, Volatility::Stable);
 
 /// `(table name)`: stands for the `xmin` of a table that does not record it, and fails. The session marks such a table and plans again, where it can.
-pub static UNTRACKED_XMIN: FunctionDef = executor("untracked_xmin", DataType::XID, Volatility::Stable);
+pub(crate) static UNTRACKED_XMIN: FunctionDef = executor("untracked_xmin", DataType::XID, Volatility::Stable);
 
 /// `(the mark's ID, its writer's ID, table OID, key columns…)`: the `xmin` of a row that stores none, in a table that a writer has marked.
-pub static UNRECORDED_XMIN: FunctionDef = executor("unrecorded_xmin", DataType::XID, Volatility::Stable);
+pub(crate) static UNRECORDED_XMIN: FunctionDef = executor("unrecorded_xmin", DataType::XID, Volatility::Stable);
 
 /// `(table OID, key columns…)`: true. Restarts a READ COMMITTED statement if the locked row has changed since the snapshot. It is volatile, so that it
 /// stays above the lock.
-pub static REQUIRE_UNCHANGED: FunctionDef = executor("require_unchanged", DataType::BOOL, Volatility::Volatile);
+pub(crate) static REQUIRE_UNCHANGED: FunctionDef = executor("require_unchanged", DataType::BOOL, Volatility::Volatile);
 
 /// `(columns…)`: a checksum of a row's values, which is the last part of its `ctid`. NULLs at the end do not count, so a new column without a
 /// default leaves it as it is.

@@ -51,7 +51,7 @@ impl Default for Options {
 /// Numbers of variables that every block has.
 pub mod slot {
     /// `FOUND`
-    pub const FOUND: usize = 0;
+    pub(crate) const FOUND: usize = 0;
 }
 
 /// Where a step stands, as errors tell it.

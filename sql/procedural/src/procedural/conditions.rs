@@ -29,7 +29,7 @@ impl Condition {
 }
 
 /// `P0004`
-pub const ASSERT_FAILURE: SqlState = SqlState::of("P0004");
+pub(crate) const ASSERT_FAILURE: SqlState = SqlState::of("P0004");
 
 /// The conditions that a name stands for.
 ///

@@ -137,7 +137,7 @@ fn with_callers(context: String, host: &mut impl Host) -> String {
 }
 
 /// GET DIAGNOSTICS.
-pub fn diagnose(machine: &mut Machine, stacked: bool, items: &[(Target, Diagnostic)], host: &mut impl Host) -> Result<()> {
+pub(crate) fn diagnose(machine: &mut Machine, stacked: bool, items: &[(Target, Diagnostic)], host: &mut impl Host) -> Result<()> {
     let error = machine.error.as_deref().cloned();
     if stacked && error.is_none() {
         return Err(SqlError::new(NO_HANDLER, "GET STACKED DIAGNOSTICS cannot be used outside an exception handler"));

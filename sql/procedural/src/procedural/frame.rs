@@ -134,12 +134,12 @@ impl Frame {
     }
 
     /// `FOUND`
-    pub fn set_found(&mut self, found: bool) {
+    pub(crate) fn set_found(&mut self, found: bool) {
         self.held[slot::FOUND] = Held::Value(Typed::new(Datum::Bool(found), DataType::BOOL));
     }
 
     /// A variable takes this value and its type, whatever it was declared as.
-    pub fn become_value(&mut self, slot: usize, value: Typed) -> Result<()> {
+    pub(crate) fn become_value(&mut self, slot: usize, value: Typed) -> Result<()> {
         self.hold(slot, Held::Value(value))
     }
 
@@ -240,7 +240,7 @@ impl Frame {
     }
 
     /// The fields that a record has by its declaration; `None`: it takes those of any row.
-    pub fn fixed_fields(&self, slot: usize) -> Option<Arc<[Field]>> {
+    pub(crate) fn fixed_fields(&self, slot: usize) -> Option<Arc<[Field]>> {
         match &self.code.variables[slot].ty {
             VariableType::Row(fields, _) => Some(fields.clone()),
             _ => None,
@@ -278,7 +278,7 @@ impl Frame {
     }
 
     /// Notes the collations of the row that a record has just got.
-    pub fn set_field_collations(&mut self, slot: usize, collations: FieldCollations) {
+    pub(crate) fn set_field_collations(&mut self, slot: usize, collations: FieldCollations) {
         if self.field_collations.len() <= slot {
             self.field_collations.resize(slot + 1, FieldCollations::OfTypes);
         }
@@ -286,7 +286,7 @@ impl Frame {
     }
 
     /// A record becomes NULL.
-    pub fn set_no_row(&mut self, slot: usize) -> Result<()> {
+    pub(crate) fn set_no_row(&mut self, slot: usize) -> Result<()> {
         self.check_not_null(slot)?;
         self.clear(slot);
         Ok(())

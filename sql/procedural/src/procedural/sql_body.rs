@@ -81,7 +81,7 @@ fn is_assignable(from: DataType, to: DataType) -> bool {
 }
 
 /// Whether the one column of the last statement is the whole result row.
-pub fn is_whole_row(returns: &Returns, columns: &[Field], is_procedure: bool) -> bool {
+pub(crate) fn is_whole_row(returns: &Returns, columns: &[Field], is_procedure: bool) -> bool {
     let [only] = columns else { return false };
     match returns {
         Returns::Row(_, Some(ty)) => only.ty == ty.base() || only.ty == DataType::RECORD,

@@ -38,7 +38,7 @@ pub fn assign(frame: &mut Frame, target: &Target, value: Typed, host: &impl Host
 }
 
 /// The same for the value that the host has computed last, whose fields keep their collations if it is an anonymous record.
-pub fn assign_computed(frame: &mut Frame, target: &Target, value: Typed, host: &impl Host) -> Result<()> {
+pub(crate) fn assign_computed(frame: &mut Frame, target: &Target, value: Typed, host: &impl Host) -> Result<()> {
     let is_anonymous = value.ty == DataType::RECORD && target.field.is_none();
     assign(frame, target, value, host)?;
     if is_anonymous {
@@ -74,7 +74,7 @@ pub(super) fn fields_of(row: &Typed) -> Option<(Arc<[Field]>, Vec<Datum>)> {
 }
 
 /// As [`receive`], and a record gets the collations of the columns too.
-pub fn receive_row(
+pub(crate) fn receive_row(
     frame: &mut Frame,
     into: &Receiver,
     (columns, collations): (&Arc<[Field]>, FieldCollations),
@@ -176,7 +176,7 @@ pub fn elements(array: Typed, slice: usize, into_array: bool) -> Result<(Vec<Dat
 }
 
 /// An element of FOREACH goes into its variable; the fields of a row into several.
-pub fn receive_element(frame: &mut Frame, into: &Receiver, element: Typed, host: &impl Host) -> Result<()> {
+pub(crate) fn receive_element(frame: &mut Frame, into: &Receiver, element: Typed, host: &impl Host) -> Result<()> {
     match into {
         Receiver::Values(targets) if targets.len() == 1 => assign(frame, &targets[0], element, host),
         Receiver::Row(slot) => assign(frame, &Target { slot: *slot, field: None }, element, host),

@@ -87,7 +87,7 @@ pub struct Mark {
 
 impl Mark {
     /// Whether any lock was held.
-    pub fn has_locks(&self) -> bool {
+    pub(crate) fn has_locks(&self) -> bool {
         !self.held.is_empty()
     }
 }
@@ -167,7 +167,7 @@ impl Advisory {
     }
 
     /// Gives all of the session's up.
-    pub async fn unlock_all(&mut self) -> Result<()> {
+    pub(crate) async fn unlock_all(&mut self) -> Result<()> {
         let names: Vec<Name> = self.held.keys().copied().collect();
         for name in names {
             if let Some(held) = self.held.get_mut(&name) {
@@ -179,7 +179,7 @@ impl Advisory {
     }
 
     /// How many the transaction has taken: what [`Advisory::rollback_to`] goes back to.
-    pub fn in_transaction(&self) -> usize {
+    pub(crate) fn in_transaction(&self) -> usize {
         self.transaction.len()
     }
 

@@ -19,7 +19,7 @@ pub fn now_micros(database: &Database) -> i64 {
 }
 
 /// Randomness of its own.
-pub fn randomness(database: &Database, purpose: &str) -> Rng {
+pub(crate) fn randomness(database: &Database, purpose: &str) -> Rng {
     database.entropy.fork(purpose).rng()
 }
 

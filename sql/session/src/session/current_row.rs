@@ -93,7 +93,7 @@ impl RowKey {
     }
 
     /// The cursor stands on this row now, or on none.
-    pub fn stands_on(&mut self, row: Option<&[Datum]>) {
+    pub(crate) fn stands_on(&mut self, row: Option<&[Datum]>) {
         self.current = row.and_then(|row| row.get(self.visible..)).map(<[Datum]>::to_vec);
         self.deleted_in.clear();
     }
@@ -121,7 +121,7 @@ impl RowKey {
 }
 
 /// The query with the primary keys of its tables as further columns; `None` if it locks nothing and reads anything but one table.
-pub fn with_row_key(query: &Parsed) -> Option<Parsed> {
+pub(crate) fn with_row_key(query: &Parsed) -> Option<Parsed> {
     let Statement::Query { ast: tree, as_of: None } = &query.statement else { return None };
     let ast::Statement::Query(outer) = &**tree else { return None };
     let ast::SetExpr::Select(select) = &*outer.body else { return None };

@@ -93,7 +93,7 @@ impl SqlCounters {
     }
 
     /// Counts an error that reaches a client.
-    pub fn shown_to_client(&self, error: &SqlError) {
+    pub(crate) fn shown_to_client(&self, error: &SqlError) {
         Self::add(&self.errors);
         if error.code == SqlState::SERIALIZATION_FAILURE {
             Self::add(&self.serialization_failures);

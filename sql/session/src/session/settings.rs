@@ -132,7 +132,7 @@ const SEARCH_CONFIGS: &[&str] = &[
 const ISOLATION: Kind = Kind::Enum(&["serializable", "repeatable read", "read committed", "read uncommitted"]);
 
 /// The version of PostgreSQL whose behaviour is the specification.
-pub const SERVER_VERSION: &str = "15.0";
+pub(crate) const SERVER_VERSION: &str = "15.0";
 
 /// All settings, by lower-case name.
 pub const SETTINGS: &[Setting] = &[
@@ -536,7 +536,7 @@ fn unknown(name: &str) -> SqlError {
 
 impl Settings {
     /// Settings at session start: what an administrator has said (`stored`), and over it what the client asks for. The first is left out where it is not, or no longer, valid.
-    pub fn at_start(stored: &[(String, String)], parameters: &[(String, String)]) -> Result<Self> {
+    pub(crate) fn at_start(stored: &[(String, String)], parameters: &[(String, String)]) -> Result<Self> {
         let mut settings = Settings::default();
         for (name, value) in stored {
             if let Err(error) = settings.set(name, value) {
@@ -570,7 +570,7 @@ impl Settings {
     }
 
     /// `max_slot_wal_keep_size` in bytes; `None`: no limit.
-    pub fn slot_bytes_max(&self) -> Option<u64> {
+    pub(crate) fn slot_bytes_max(&self) -> Option<u64> {
         u64::try_from(kibibytes(self.values.get("max_slot_wal_keep_size")?)?).ok().map(|kib| kib << 10)
     }
 
@@ -685,7 +685,7 @@ impl Settings {
     }
 
     /// RESET ALL.
-    pub fn reset_all(&mut self) {
+    pub(crate) fn reset_all(&mut self) {
         let keep: Vec<(String, String)> = self
             .values
             .iter()
@@ -705,7 +705,7 @@ impl Settings {
     }
 
     /// Brings a table of all settings, by lower-case name, up to date. `since`: the values that had been set when it was made, or last brought up to date.
-    pub fn bring_up_to_date(&self, table: &mut BTreeMap<String, String>, since: &mut Arc<BTreeMap<String, String>>) {
+    pub(crate) fn bring_up_to_date(&self, table: &mut BTreeMap<String, String>, since: &mut Arc<BTreeMap<String, String>>) {
         if table.is_empty() || since.get(RELEASE_SETTING) != self.values.get(RELEASE_SETTING) {
             table.clear();
             table.extend(self.all().into_iter().map(|(name, value)| (name.to_ascii_lowercase(), value)));

@@ -19,7 +19,7 @@
 mod copy;
 mod jobs;
 mod leading;
-pub mod lex;
+pub(crate) mod lex;
 mod schema;
 pub mod script;
 mod settings;

@@ -102,7 +102,7 @@ impl<'a> Reader<'a> {
             }
         }
     }
-    pub fn object_names(&mut self) -> Result<Vec<ObjectName>> {
+    pub(crate) fn object_names(&mut self) -> Result<Vec<ObjectName>> {
         let mut out = vec![self.object_name()?];
         while self.accept_token(&Token::Comma) {
             out.push(self.object_name()?);

@@ -27,12 +27,12 @@ pub(super) mod binding {
     pub const LIKE: u8 = 6;
     /// Every operator that is not named here
     pub const OPERATOR: u8 = 7;
-    pub const SUM: u8 = 8;
-    pub const PRODUCT: u8 = 9;
+    pub(crate) const SUM: u8 = 8;
+    pub(crate) const PRODUCT: u8 = 9;
     pub const POWER: u8 = 10;
-    pub const TIME_ZONE: u8 = 11;
+    pub(crate) const TIME_ZONE: u8 = 11;
     pub const COLLATE: u8 = 12;
-    pub const SIGN: u8 = 13;
+    pub(crate) const SIGN: u8 = 13;
     pub const CAST: u8 = 14;
 }
 
@@ -73,7 +73,7 @@ impl Parser<'_> {
     }
 
     /// An expression without what would be ambiguous before AND or IN.
-    pub fn plain_expr(&mut self) -> Result<Expr> {
+    pub(crate) fn plain_expr(&mut self) -> Result<Expr> {
         self.climb(0, Form::Plain)
     }
 

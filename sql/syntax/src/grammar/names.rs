@@ -10,7 +10,7 @@ use crate::error::Result;
 
 impl Parser<'_> {
     /// The class of the word `n` tokens ahead; quoted words are free. `None`: no word.
-    pub fn class_at(&self, n: usize) -> Option<Class> {
+    pub(crate) fn class_at(&self, n: usize) -> Option<Class> {
         match self.peek_at(n) {
             Some(Token::Word(w)) => Some(if w.quote_style.is_some() { Class::Free } else { class(&w.value) }),
             _ => None,
@@ -18,7 +18,7 @@ impl Parser<'_> {
     }
 
     /// Whether the word `n` tokens ahead can name a column or table.
-    pub fn is_name_at(&self, n: usize) -> bool {
+    pub(crate) fn is_name_at(&self, n: usize) -> bool {
         matches!(self.class_at(n), Some(Class::Free | Class::Column))
     }
 
@@ -46,12 +46,12 @@ impl Parser<'_> {
     }
 
     /// The name of a function or type.
-    pub fn function_name(&mut self) -> Result<Ident> {
+    pub(crate) fn function_name(&mut self) -> Result<Ident> {
         if matches!(self.class_at(0), Some(Class::Free | Class::TypeOrFunction)) { self.take_ident() } else { self.error() }
     }
 
     /// `(a, b, …)`
-    pub fn names_in_parens(&mut self) -> Result<Vec<Ident>> {
+    pub(crate) fn names_in_parens(&mut self) -> Result<Vec<Ident>> {
         self.parens(Self::name)
     }
 

@@ -15,7 +15,7 @@ pub(super) enum Opened {
 
 impl Parser<'_> {
     /// Whether a query begins at the word `n` tokens ahead.
-    pub fn begins_query_at(&self, n: usize) -> bool {
+    pub(crate) fn begins_query_at(&self, n: usize) -> bool {
         match self.word_at(n) {
             "select" | "with" => true,
             "values" => self.peek_at(n + 1) == Some(&Token::LParen),

@@ -100,7 +100,7 @@ impl<'a> Parser<'a> {
     }
 
     /// The token taken last, in the same way.
-    pub fn attached_last(&self) -> AttachedToken {
+    pub(crate) fn attached_last(&self) -> AttachedToken {
         AttachedToken(TokenWithSpan { token: Token::EOF, span: self.last_span() })
     }
 
@@ -144,7 +144,7 @@ impl<'a> Parser<'a> {
         Ok(out)
     }
     /// `(item, item, …)`
-    pub fn parens<T>(&mut self, item: impl FnMut(&mut Self) -> Result<T>) -> Result<Vec<T>> {
+    pub(crate) fn parens<T>(&mut self, item: impl FnMut(&mut Self) -> Result<T>) -> Result<Vec<T>> {
         self.expect_token(&Token::LParen)?;
         let out = self.nested(|p| p.list(item))?;
         self.expect_token(&Token::RParen)?;
@@ -161,7 +161,7 @@ impl<'a> Parser<'a> {
             None => self.error(),
         }
     }
-    pub fn at_string(&self) -> bool {
+    pub(crate) fn at_string(&self) -> bool {
         self.peek().and_then(super::literals::text).is_some()
     }
     /// An unsigned integer.

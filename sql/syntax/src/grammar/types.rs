@@ -36,7 +36,7 @@ impl Parser<'_> {
     }
 
     /// A type that is no array.
-    pub fn simple_type(&mut self) -> Result<DataType> {
+    pub(crate) fn simple_type(&mut self) -> Result<DataType> {
         if !matches!(self.peek_at(1), Some(Token::Period))
             && let Some(ty) = self.built_in_type()?
         {

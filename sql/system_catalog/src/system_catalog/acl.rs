@@ -18,17 +18,17 @@ impl View {
     }
 
     /// The access control list of an object; NULL if it has the defaults.
-    pub fn shown_acl(&self, grants: &Grants, kind: ObjectKind, owner: Oid) -> Datum {
+    pub(crate) fn shown_acl(&self, grants: &Grants, kind: ObjectKind, owner: Oid) -> Datum {
         grants.shown(kind, owner).map_or(Datum::Null, |items| self.acl(&items))
     }
 
     /// The access control list of a relation.
-    pub fn relation_acl(&self, relation: &RelationDescriptor) -> Datum {
+    pub(crate) fn relation_acl(&self, relation: &RelationDescriptor) -> Datum {
         self.shown_acl(&relation.grants, kind_of(relation), relation.owner)
     }
 
     /// The access control list of a column.
-    pub fn column_acl(&self, column: &ColumnDescriptor) -> Datum {
+    pub(crate) fn column_acl(&self, column: &ColumnDescriptor) -> Datum {
         if column.grants.is_empty() { Datum::Null } else { self.acl(&column.grants) }
     }
 }

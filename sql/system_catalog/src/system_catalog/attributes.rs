@@ -26,12 +26,12 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
 const OIDS_A_TABLE: Oid = 2048;
 
 /// The OID of a column's default: defaults have none of their own, so it is made from the table's and the column's number.
-pub fn default_oid(table: Oid, column: u32) -> Oid {
+pub(crate) fn default_oid(table: Oid, column: u32) -> Oid {
     table.wrapping_mul(OIDS_A_TABLE).wrapping_add(column)
 }
 
 /// The table whose column's default may have this OID.
-pub fn default_table(oid: Oid) -> Option<Oid> {
+pub(crate) fn default_table(oid: Oid) -> Option<Oid> {
     Some(oid / OIDS_A_TABLE).filter(|table| *table >= FIRST_USER_OID)
 }
 

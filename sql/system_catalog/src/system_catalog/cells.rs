@@ -53,7 +53,7 @@ macro_rules! row {
 pub(super) use row;
 
 /// SQL's `YES`/`NO`, as `information_schema` spells booleans.
-pub fn yes_no(yes: bool) -> &'static str {
+pub(crate) fn yes_no(yes: bool) -> &'static str {
     if yes { "YES" } else { "NO" }
 }
 
@@ -73,6 +73,6 @@ pub fn vector<T: Cell>(element: DataType, items: impl IntoIterator<Item = T>) ->
 }
 
 /// Column ids as `int2[]`.
-pub fn column_numbers(ids: &[u32]) -> Datum {
+pub(crate) fn column_numbers(ids: &[u32]) -> Datum {
     array(DataType::INT2, ids.iter().map(|id| *id as i16))
 }

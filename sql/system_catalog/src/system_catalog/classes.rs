@@ -432,7 +432,7 @@ pub async fn pg_sequences(cx: &Cx<'_>) -> Result<Vec<Row>> {
 }
 
 /// What `SELECT * FROM sequence` shows, of every sequence.
-pub async fn sequence_states(cx: &Cx<'_>) -> Result<Vec<Row>> {
+pub(crate) async fn sequence_states(cx: &Cx<'_>) -> Result<Vec<Row>> {
     let mut out = vec![];
     for (r, s) in cx.sequences() {
         let state = cx.extras.sequence_of(r).await?.unwrap_or(SequenceInfo { last: s.start, called: false, ahead: 0 });

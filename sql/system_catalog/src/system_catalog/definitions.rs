@@ -49,7 +49,7 @@ pub fn definition(view: &View, what: &str, oid: Oid, column: i32) -> Option<Stri
 }
 
 /// The query of a view or materialized view as PostgreSQL prints it: ` SELECT …;`.
-pub fn view_definition(view: &View, relation: &RelationDescriptor, pretty: bool) -> Option<String> {
+pub(crate) fn view_definition(view: &View, relation: &RelationDescriptor, pretty: bool) -> Option<String> {
     let query = match (&relation.kind, &relation.materialized) {
         (RelationKind::View(v), _) => &v.query,
         (_, Some(materialized)) => &materialized.query,
@@ -69,7 +69,7 @@ pub fn stored_query(query: &str) -> String {
 }
 
 /// `CREATE INDEX …`, or the definition of one column, from 1.
-pub fn index_definition(
+pub(crate) fn index_definition(
     view: &View,
     relation: &RelationDescriptor,
     table: &TableDescriptor,
@@ -148,7 +148,7 @@ fn names(table: &TableDescriptor, ids: &[u32]) -> String {
 }
 
 /// The action's keywords.
-pub fn action_words(action: ReferentialAction) -> &'static str {
+pub(crate) fn action_words(action: ReferentialAction) -> &'static str {
     match action {
         ReferentialAction::NoAction => "NO ACTION",
         ReferentialAction::Restrict => "RESTRICT",
@@ -168,7 +168,7 @@ fn timing(index: &IndexDescriptor) -> &'static str {
 }
 
 /// What stands after `CONSTRAINT name`.
-pub fn constraint_definition(view: &View, table: &TableDescriptor, constraint: Constraint<'_>, pretty: bool) -> String {
+pub(crate) fn constraint_definition(view: &View, table: &TableDescriptor, constraint: Constraint<'_>, pretty: bool) -> String {
     match constraint {
         Constraint::Key(_, index, _) if index.exclusion.is_some() && !index.without_overlaps => {
             let method = index.method.as_deref().unwrap_or("btree");
@@ -278,7 +278,7 @@ fn print_argument((mode, name, ty): &(u8, String, DataType)) -> String {
 }
 
 /// `pg_get_function_arguments` and `pg_get_function_identity_arguments`.
-pub fn function_arguments(oid: Oid, identity: bool) -> Option<String> {
+pub(crate) fn function_arguments(oid: Oid, identity: bool) -> Option<String> {
     let (def, row) = (function_by_oid(oid), fixed::procs().get(&oid).copied());
     if def.is_none() && row.is_none() {
         return None;
@@ -298,14 +298,14 @@ pub fn function_arguments(oid: Oid, identity: bool) -> Option<String> {
 }
 
 /// `pg_get_function_arg_default`: the default of the argument with a number, from 1.
-pub fn argument_default(oid: Oid, number: i64) -> Option<String> {
+pub(crate) fn argument_default(oid: Oid, number: i64) -> Option<String> {
     let arguments = fixed::procs().get(&oid)?.arguments.as_ref()?;
     let argument = arguments.split(", ").nth(usize::try_from(number).ok()?.checked_sub(1)?)?;
     argument.split_once(" DEFAULT ").map(|(_, default)| default.to_owned())
 }
 
 /// `pg_get_function_result`.
-pub fn function_result(oid: Oid) -> Option<String> {
+pub(crate) fn function_result(oid: Oid) -> Option<String> {
     let (def, row) = (function_by_oid(oid), fixed::procs().get(&oid).copied());
     let returns = match (row, def) {
         (Some(row), _) => DataType(row.cells.get(11)?.as_oid()?),

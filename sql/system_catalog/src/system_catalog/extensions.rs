@@ -39,7 +39,7 @@ impl View {
     }
 
     /// The objects that `CREATE EXTENSION` has created for an extension, each by its system table and OID.
-    pub fn created_members(&self, extension: &str) -> Vec<(&'static str, Oid)> {
+    pub(crate) fn created_members(&self, extension: &str) -> Vec<(&'static str, Oid)> {
         let Some(schema) = pg_cron::schema(&self.catalog, self.database).filter(|_| extension == pg_cron::EXTENSION) else { return vec![] };
         let routines = pg_cron::FUNCTIONS.iter().flat_map(|name| self.catalog.routines_named(schema, name));
         let relations = self.pg_cron_relations().into_iter().map(|oid| ("pg_class", oid));
@@ -47,7 +47,7 @@ impl View {
     }
 
     /// The schema of a built-in object: that of its extension, if it has one and that was created.
-    pub fn schema_of_member(&self, extension: Option<&str>) -> Oid {
+    pub(crate) fn schema_of_member(&self, extension: Option<&str>) -> Oid {
         extension.and_then(|name| self.extension(name)).map_or(PG_CATALOG_OID, |extension| extension.schema)
     }
 
@@ -60,12 +60,12 @@ impl View {
     }
 
     /// The rows of `pg_proc` about the built-in functions of this database.
-    pub fn built_in_functions(&self) -> impl Iterator<Item = &'static Row> {
+    pub(crate) fn built_in_functions(&self) -> impl Iterator<Item = &'static Row> {
         super::types::pg_proc().iter().filter(|row| row.first().and_then(Datum::as_oid).is_some_and(|oid| self.has_function(oid)))
     }
 
     /// The schema of a function.
-    pub fn schema_of_function(&self, oid: Oid) -> Oid {
+    pub(crate) fn schema_of_function(&self, oid: Oid) -> Oid {
         if let Some(routine) = self.routine(oid) {
             return routine.schema;
         }
@@ -76,7 +76,7 @@ impl View {
     }
 
     /// A row of `pg_proc` with the schema that the function has in this database.
-    pub fn placed_function<'r>(&self, row: &'r Row) -> Cow<'r, Row> {
+    pub(crate) fn placed_function<'r>(&self, row: &'r Row) -> Cow<'r, Row> {
         let mut row = Cow::Borrowed(row);
         if let Some(oid) = row.first().and_then(Datum::as_oid).filter(|oid| *oid >= FIRST_ADDED_FUNCTION) {
             row.to_mut()[PRONAMESPACE] = Datum::Oid(self.schema_of_function(oid));

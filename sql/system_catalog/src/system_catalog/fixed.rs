@@ -170,12 +170,12 @@ pub fn procs() -> &'static BTreeMap<Oid, &'static ProcRow> {
 }
 
 /// The name of a function that other catalogs refer to, also of one that cannot be called.
-pub fn proc_name(oid: Oid) -> Option<&'static str> {
+pub(crate) fn proc_name(oid: Oid) -> Option<&'static str> {
     all_procs().get(&oid).map(|p| p.name.as_str()).or_else(|| crate::functions::function_by_oid(oid).map(|f| f.name))
 }
 
 /// OIDs of the functions of a name, those that only types use included.
-pub fn procs_named(name: &str) -> Vec<Oid> {
+pub(crate) fn procs_named(name: &str) -> Vec<Oid> {
     let mut found: Vec<Oid> = procs().values().filter(|p| p.name == name).map(|p| p.oid).collect();
     found.extend(crate::functions::functions_named(name).iter().map(|f| f.oid).filter(|oid| !procs().contains_key(oid)));
     found

@@ -107,21 +107,21 @@ impl View {
     }
 
     /// `FOR VALUES …`
-    pub fn partition_bound(&self, oid: Oid) -> Option<String> {
+    pub(crate) fn partition_bound(&self, oid: Oid) -> Option<String> {
         let table = self.table_of(oid)?;
         let (division, part) = table.partitioned.as_ref()?.path(oid).pop()?;
         Some(partition::bound_definition_in(table.table()?, division, &part.bound, self.output()))
     }
 
     /// What the rows of a partition have in common.
-    pub fn partition_constraint(&self, oid: Oid) -> Option<String> {
+    pub(crate) fn partition_constraint(&self, oid: Oid) -> Option<String> {
         let table = self.table_of(oid)?;
         let text = partition::constraint(table, oid)?;
         Some(self.print(&table.table()?.columns, false, |p| p.expression(&text)))
     }
 
     /// The constraint that one of a partition derives from, in what it is a partition of.
-    pub fn constraint_above(&self, relation: &RelationDescriptor, oid: Oid) -> Option<Oid> {
+    pub(crate) fn constraint_above(&self, relation: &RelationDescriptor, oid: Oid) -> Option<Oid> {
         let of = relation.partition.as_ref()?;
         let above = self.catalog.relations.get(&of.parent)?.partition.as_ref();
         if let Some((there, _)) = of.constraints.iter().find(|(_, here)| **here == oid) {
@@ -178,7 +178,7 @@ impl View {
     }
 
     /// What functions about partitions are answered; `None`: another function.
-    pub fn ask_partitions(&self, name: &str, oid: Oid) -> Option<Result<Datum>> {
+    pub(crate) fn ask_partitions(&self, name: &str, oid: Oid) -> Option<Result<Datum>> {
         let regclass = |oids: Vec<Oid>| array(DataType::REGCLASS, oids);
         Some(Ok(match name {
             "pg_partition_root" => self.ancestors(oid).last().map_or(Datum::Null, |top| Datum::Oid(*top)),

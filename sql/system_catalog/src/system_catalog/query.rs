@@ -83,7 +83,7 @@ pub fn as_written(view: &View, text: &str, names: &[String], calls: &ExtensionCa
 }
 
 /// A stored query with the present names of objects.
-pub fn with_present_names(view: &View, text: &str) -> Option<String> {
+pub(crate) fn with_present_names(view: &View, text: &str) -> Option<String> {
     let mut standard = None;
     let named = pinned::rewritten(Definition::Query, text, |tree| {
         references::show_with(tree, &|value, ty| view.object_text(value, ty));
@@ -95,7 +95,7 @@ pub fn with_present_names(view: &View, text: &str) -> Option<String> {
 }
 
 /// The expression of a stored `SELECT expression AS name`, with the present names of objects.
-pub fn returned_expression(view: &View, text: &str) -> Option<String> {
+pub(crate) fn returned_expression(view: &View, text: &str) -> Option<String> {
     let crate::front::Statement::Query { ast: tree, .. } = crate::front::parse_one(text).ok()??.statement else { return None };
     let ast::Statement::Query(query) = &*tree else { return None };
     let SetExpr::Select(select) = &*query.body else { return None };

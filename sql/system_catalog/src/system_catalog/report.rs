@@ -132,17 +132,17 @@ impl StatementCounts {
     }
 
     /// The mean time of a call.
-    pub fn mean_millis(&self) -> f64 {
+    pub(crate) fn mean_millis(&self) -> f64 {
         millis(self.total_nanos) / self.calls.max(1) as f64
     }
 
     /// The population standard deviation of the times.
-    pub fn stddev_millis(&self) -> f64 {
+    pub(crate) fn stddev_millis(&self) -> f64 {
         if self.calls < 2 { 0.0 } else { (self.squares / self.calls as f64 - self.mean_millis().powi(2)).max(0.0).sqrt() }
     }
 
     /// The time within which this share of the calls has ended; 0 without calls.
-    pub fn percentile_millis(&self, share: f64) -> f64 {
+    pub(crate) fn percentile_millis(&self, share: f64) -> f64 {
         let (rank, mut seen) = ((self.calls as f64 * share).ceil() as u64, 0_u64);
         let found = self.histogram.iter().find(|(_, calls)| {
             seen = seen.saturating_add(*calls);

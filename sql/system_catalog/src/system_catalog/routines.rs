@@ -17,12 +17,12 @@ use crate::types::text_io::type_by_name;
 use crate::types::{DataType, Datum};
 
 /// OIDs in `pg_language`.
-pub const SQL_LANGUAGE: Oid = 14;
-pub const PLPGSQL_LANGUAGE: Oid = 13_570;
+pub(crate) const SQL_LANGUAGE: Oid = 14;
+pub(crate) const PLPGSQL_LANGUAGE: Oid = 13_570;
 const INTERNAL_LANGUAGE: Oid = 12;
 
 /// The mode of a parameter, as in `pg_proc.proargmodes`.
-pub fn mode_letter(mode: Mode) -> char {
+pub(crate) fn mode_letter(mode: Mode) -> char {
     match mode {
         Mode::In => 'i',
         Mode::Out => 'o',
@@ -51,7 +51,7 @@ impl View {
     }
 
     /// Whether its name and input types find it.
-    pub fn is_routine_visible(&self, routine: &Routine) -> bool {
+    pub(crate) fn is_routine_visible(&self, routine: &Routine) -> bool {
         let types = routine.input_types();
         let first = self.routines_in_path(&routine.name).find(|other| other.input_types() == types);
         first.is_some_and(|first| first.id == routine.id) && hiding_functions_named(&routine.name).iter().all(|def| def.args != types)
@@ -64,18 +64,18 @@ impl View {
     }
 
     /// The name in a call. It has the schema if a built-in function could be meant without.
-    pub fn routine_call_name(&self, routine: &Routine) -> String {
+    pub(crate) fn routine_call_name(&self, routine: &Routine) -> String {
         let is_clear = self.is_routine_visible(routine) && hiding_functions_named(&routine.name).is_empty();
         if is_clear { quote_ident(&routine.name) } else { self.qualified_routine(routine) }
     }
 
     /// The text of a `regprocedure`.
-    pub fn routine_signature(&self, routine: &Routine) -> String {
+    pub(crate) fn routine_signature(&self, routine: &Routine) -> String {
         routine.signature(&if self.is_routine_visible(routine) { quote_ident(&routine.name) } else { self.qualified_routine(routine) })
     }
 
     /// The answer of a system function about a user's routine; `None` if its argument is none.
-    pub fn ask_routines(&self, function: &str, args: &[Datum]) -> Option<Result<Datum>> {
+    pub(crate) fn ask_routines(&self, function: &str, args: &[Datum]) -> Option<Result<Datum>> {
         if let ("regprocin" | "regprocedurein", Some(text)) = (function, args.first().and_then(Datum::as_str)) {
             return self.read_routine(text, function == "regprocedurein");
         }
@@ -171,7 +171,7 @@ impl View {
     }
 
     /// `pg_get_functiondef`
-    pub fn routine_definition(&self, routine: &Routine) -> Option<String> {
+    pub(crate) fn routine_definition(&self, routine: &Routine) -> Option<String> {
         let word = routine.kind.word();
         let mut text =
             format!("CREATE OR REPLACE {} {}({})\n", word.to_uppercase(), self.qualified_routine(routine), self.arguments(routine, true));
@@ -190,7 +190,7 @@ impl View {
     }
 
     /// The users' rows of `pg_proc` or `pg_aggregate`.
-    pub fn routine_rows(&self, table: &str, asked: &[crate::system_tables::Asked]) -> Vec<Row> {
+    pub(crate) fn routine_rows(&self, table: &str, asked: &[crate::system_tables::Asked]) -> Vec<Row> {
         match table {
             "pg_proc" => self.wanted_routines(table, asked).into_iter().map(|routine| self.proc_row(routine)).collect(),
             "pg_aggregate" => self.wanted_routines(table, asked).into_iter().filter_map(aggregate_row).collect(),

@@ -79,7 +79,7 @@ pub fn pg_proc() -> &'static [Row] {
 }
 
 /// The rows of a table that has the same in every database.
-pub fn same_everywhere(table: &str) -> Option<&'static [Row]> {
+pub(crate) fn same_everywhere(table: &str) -> Option<&'static [Row]> {
     match table {
         "pg_proc" => Some(pg_proc()),
         "pg_operator" | "pg_aggregate" | "pg_cast" | "pg_am" | "pg_amop" | "pg_amproc" | "pg_opclass" | "pg_opfamily" => fixed::rows(table),

@@ -19,7 +19,7 @@ pub struct Changes(pub i32);
 
 impl Changes {
     /// The statements that INSTEAD OF triggers take.
-    pub fn by_triggers(view: &RelationDescriptor) -> Self {
+    pub(crate) fn by_triggers(view: &RelationDescriptor) -> Self {
         let statements = [(TriggerEvent::Update, UPDATE), (TriggerEvent::Insert, INSERT), (TriggerEvent::Delete, DELETE)];
         Changes(statements.into_iter().filter(|(event, _)| view.triggers.replaces(*event)).map(|(_, bit)| bit).sum())
     }
@@ -46,7 +46,7 @@ impl View {
     }
 
     /// Which statements the INSTEAD OF triggers of a view take, or those of the views that it passes them on to.
-    pub fn changes_by_triggers(&self, oid: Oid, depth: usize) -> Changes {
+    pub(crate) fn changes_by_triggers(&self, oid: Oid, depth: usize) -> Changes {
         let Some(Class::Relation(relation)) = self.class(oid) else { return Changes(0) };
         let RelationKind::View(view) = &relation.kind else { return Changes(0) };
         let below = shown_through_in(&self.catalog, relation, view).and_then(|shown| pinned::relation_oid(&shown.relation));
@@ -55,7 +55,7 @@ impl View {
     }
 
     /// The names of the columns of a relation that can be written; `None`: its rows cannot be changed at all.
-    pub fn writable_columns(&self, oid: Oid) -> Option<BTreeSet<String>> {
+    pub(crate) fn writable_columns(&self, oid: Oid) -> Option<BTreeSet<String>> {
         self.writable(oid, MAX_VIEW_DEPTH)
     }
 

@@ -60,7 +60,7 @@ impl View {
     }
 
     /// Their rows in a system table, and those of the extension `unaccent`.
-    pub fn user_object_rows(&self, table: &str) -> Vec<Row> {
+    pub(crate) fn user_object_rows(&self, table: &str) -> Vec<Row> {
         if table == "pg_ts_config_map" {
             return self.user_objects().flat_map(mapping_rows).collect();
         }
@@ -100,19 +100,19 @@ impl View {
     }
 
     /// The parts of an object's name as SQL: its schema unless it is visible, and its name.
-    pub fn user_object_name(&self, object: &UserObject) -> Vec<String> {
+    pub(crate) fn user_object_name(&self, object: &UserObject) -> Vec<String> {
         let schema = self.schema_name(object.schema).filter(|_| !self.is_user_object_visible(object)).map(quote_ident);
         schema.into_iter().chain([if object.operator().is_some() { object.name.clone() } else { quote_ident(&object.name) }]).collect()
     }
 
     /// As `pg_describe_object` has it.
-    pub fn describe_user_object(&self, class: &str, oid: Oid) -> Option<String> {
+    pub(crate) fn describe_user_object(&self, class: &str, oid: Oid) -> Option<String> {
         let object = self.user_object(oid).filter(|object| object.class() == class)?;
         Some(object.described(&self.user_object_name(object).join(".")))
     }
 
     /// The answer of a system function, if it is about one of these objects.
-    pub fn ask_user_objects(&self, function: &str, args: &[Datum]) -> Option<Result<Datum>> {
+    pub(crate) fn ask_user_objects(&self, function: &str, args: &[Datum]) -> Option<Result<Datum>> {
         if let ("regoperin" | "regoperatorin", Some(text)) = (function, args.first().and_then(Datum::as_str)) {
             return self.read_operator(text, function == "regoperatorin");
         }

@@ -100,7 +100,7 @@ impl Class<'_> {
 }
 
 /// Columns of a sequence, as a relation.
-pub const SEQUENCE_COLUMNS: [(&str, DataType); 3] =
+pub(crate) const SEQUENCE_COLUMNS: [(&str, DataType); 3] =
     [("last_value", DataType::INT8), ("log_cnt", DataType::INT8), ("is_called", DataType::BOOL)];
 
 /// The columns of a table or view that are shown.
@@ -181,7 +181,7 @@ impl View {
     }
 
     /// Whether a schema is in the search path.
-    pub fn is_in_path(&self, schema: Oid) -> bool {
+    pub(crate) fn is_in_path(&self, schema: Oid) -> bool {
         self.schema_name(schema).is_some_and(|name| self.search_path.iter().any(|listed| listed == name))
     }
 
@@ -258,7 +258,7 @@ impl View {
     }
 
     /// Adds the relations of a name, and the tables of indexes of that name. `schemas`: where to look; `None`: in all.
-    pub fn relations_named(&self, name: &str, schemas: Option<&BTreeSet<Oid>>, found: &mut BTreeSet<Oid>) {
+    pub(crate) fn relations_named(&self, name: &str, schemas: Option<&BTreeSet<Oid>>, found: &mut BTreeSet<Oid>) {
         found.extend(system_18::visible_named(name).map(|r| r.oid).or_else(|| self.table_of_toast_named(name)));
         let find = |schema: Oid| self.catalog.by_name.find(schema, name).copied();
         match schemas {
@@ -268,7 +268,7 @@ impl View {
     }
 
     /// The relations of some schemas.
-    pub fn relations_in(&self, schemas: &BTreeSet<Oid>) -> BTreeSet<Oid> {
+    pub(crate) fn relations_in(&self, schemas: &BTreeSet<Oid>) -> BTreeSet<Oid> {
         let system = system_18::visible_relations().into_iter().filter(|r| schemas.contains(&r.schema)).map(|r| r.oid);
         if schemas.contains(&toast::SCHEMA.0) {
             let own = self.relations().filter(|r| schemas.contains(&r.schema) || toast::oid(r).is_some());
@@ -291,7 +291,7 @@ impl View {
     }
 
     /// The OID of a name in one schema.
-    pub fn class_named(&self, schema: &str, name: &str) -> Option<Oid> {
+    pub(crate) fn class_named(&self, schema: &str, name: &str) -> Option<Oid> {
         let schema = self.catalog.schema_named(self.database, schema)?;
         if matches!(schema, PG_CATALOG_OID | INFORMATION_SCHEMA_OID) {
             return system_18::visible_named(name).filter(|r| r.schema == schema).map(|r| r.oid);
@@ -355,7 +355,7 @@ impl View {
     }
 
     /// The same over the tables of a query, and whether all of it is printed as PostgreSQL would.
-    pub fn print_in<T>(&self, scope: &Scope<'_>, pretty: bool, queries: &dyn Queries, with: impl FnOnce(&Printer<'_>) -> T) -> (T, bool) {
+    pub(crate) fn print_in<T>(&self, scope: &Scope<'_>, pretty: bool, queries: &dyn Queries, with: impl FnOnce(&Printer<'_>) -> T) -> (T, bool) {
         let relation = |name: &str| self.find(name).and_then(|oid| self.shown_name(oid)).unwrap_or_else(|| name.to_owned());
         let (scope, queries) = (Some(scope), Some(queries));
         let printer = Printer { scope, queries, ..Printer::new(&[], pretty, &relation) };
@@ -372,7 +372,7 @@ impl View {
     }
 
     /// The `DEFAULT` of a column of a table or view.
-    pub fn plain_default(&self, column: &ColumnDescriptor) -> Option<String> {
+    pub(crate) fn plain_default(&self, column: &ColumnDescriptor) -> Option<String> {
         let text = column.default.as_ref().filter(|_| has_default(column))?;
         Some(self.print(&[], false, |p| p.default(text, column)))
     }

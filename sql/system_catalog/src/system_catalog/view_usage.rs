@@ -36,7 +36,7 @@ pub fn extension_calls(view: &View, query: &str) -> ExtensionCalls {
 }
 
 /// The columns that a body in standard SQL names, each by relation and number.
-pub fn routine_columns(view: &View, routine: &Routine) -> Vec<(Oid, u32)> {
+pub(crate) fn routine_columns(view: &View, routine: &Routine) -> Vec<(Oid, u32)> {
     with_context(&view.catalog, view.database, |cx| columns_read_by(cx, routine)).unwrap_or_default()
 }
 

@@ -59,7 +59,7 @@ impl Privileges {
     /// SET
     pub const SET: Privileges = Privileges(1 << 12);
     /// ALTER SYSTEM
-    pub const ALTER_SYSTEM: Privileges = Privileges(1 << 13);
+    pub(crate) const ALTER_SYSTEM: Privileges = Privileges(1 << 13);
     /// MAINTAIN, since PostgreSQL 17. Release 15 neither shows nor reads it.
     pub const MAINTAIN: Privileges = Privileges(1 << 14);
 
@@ -220,7 +220,7 @@ impl ObjectKind {
     }
 
     /// What everybody may do with a new one.
-    pub const fn of_everybody(self) -> Privileges {
+    pub(crate) const fn of_everybody(self) -> Privileges {
         use Privileges as P;
         match self {
             ObjectKind::Database => P::of(&[P::TEMPORARY, P::CONNECT]),

@@ -124,7 +124,7 @@ impl Automaton {
     }
 
     /// The nearest position at which a match from `from` ends.
-    pub fn first_end(&self, context: &Context, text: &str, from: usize, limit: usize) -> Result<Option<usize>> {
+    pub(crate) fn first_end(&self, context: &Context, text: &str, from: usize, limit: usize) -> Result<Option<usize>> {
         let mut end = None;
         self.scan(context, text, from, limit, |at, _| {
             end = Some(at);
@@ -134,7 +134,7 @@ impl Automaton {
     }
 
     /// The farthest position at which a match from `from` ends.
-    pub fn last_end(&self, context: &Context, text: &str, from: usize, limit: usize) -> Result<Option<usize>> {
+    pub(crate) fn last_end(&self, context: &Context, text: &str, from: usize, limit: usize) -> Result<Option<usize>> {
         let mut end = None;
         self.scan(context, text, from, limit, |at, _| {
             end = Some(at);

@@ -35,7 +35,7 @@ impl Positions {
     }
 
     /// The lowest position at or above `from`.
-    pub fn first_from(&self, from: usize) -> Option<usize> {
+    pub(crate) fn first_from(&self, from: usize) -> Option<usize> {
         let (first, bit) = self.place(from);
         let words = self.words.iter().enumerate().skip(first);
         let mut masked = words.map(|(word, bits)| (word, if word == first { bits & !(bit - 1) } else { *bits }));

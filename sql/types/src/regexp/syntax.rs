@@ -134,7 +134,7 @@ impl Traits {
     }
 
     /// Whether it matters how the part divides its match.
-    pub fn needs_division(self) -> bool {
+    pub(crate) fn needs_division(self) -> bool {
         self.captures || self.refers_back
     }
 }
@@ -156,11 +156,11 @@ impl Piece {
         Piece { atom, min: 1, max: Some(1), preference: None }
     }
 
-    pub fn is_once(&self) -> bool {
+    pub(crate) fn is_once(&self) -> bool {
         self.min == 1 && self.max == Some(1)
     }
 
-    pub fn traits(&self) -> Traits {
+    pub(crate) fn traits(&self) -> Traits {
         let of_atom = match &self.atom {
             _ if self.max == Some(0) => return Traits::default(),
             Atom::Class(_) | Atom::Assertion(_) => Traits::default(),

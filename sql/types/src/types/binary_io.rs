@@ -51,7 +51,7 @@ pub fn write_binary(value: &Datum, ty: DataType, out: &mut Vec<u8>) {
 }
 
 /// Appends a value with its length in front; −1 for NULL.
-pub fn write_sized(value: &Datum, ty: DataType, out: &mut Vec<u8>) {
+pub(crate) fn write_sized(value: &Datum, ty: DataType, out: &mut Vec<u8>) {
     if value.is_null() {
         return out.extend_from_slice(&(-1i32).to_be_bytes());
     }

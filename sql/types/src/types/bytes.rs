@@ -9,7 +9,7 @@ fn nibble(b: u8) -> Option<u8> {
 }
 
 /// Appends a `bytea`, in hex (`\x…`) or the old escape form.
-pub fn write_bytea(out: &mut String, bytes: &[u8], escape: bool) {
+pub(crate) fn write_bytea(out: &mut String, bytes: &[u8], escape: bool) {
     if !escape {
         out.reserve(2 + bytes.len() * 2);
         out.push_str("\\x");
@@ -60,7 +60,7 @@ pub fn parse_bytea(text: &str) -> Result<Vec<u8>> {
 }
 
 /// Hex digits, with white space allowed between pairs (`decode(…, 'hex')` and `bytea` input).
-pub fn parse_hex(hex: &str) -> Result<Vec<u8>> {
+pub(crate) fn parse_hex(hex: &str) -> Result<Vec<u8>> {
     let invalid = |message: String| SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message);
     let mut out = Vec::with_capacity(hex.len() / 2);
     let mut chars = hex.char_indices().peekable();
@@ -80,7 +80,7 @@ pub fn parse_hex(hex: &str) -> Result<Vec<u8>> {
 }
 
 /// Appends a `uuid`.
-pub fn write_uuid(out: &mut String, uuid: &[u8; 16]) {
+pub(crate) fn write_uuid(out: &mut String, uuid: &[u8; 16]) {
     for (i, b) in uuid.iter().enumerate() {
         if matches!(i, 4 | 6 | 8 | 10) {
             out.push('-');
@@ -91,7 +91,7 @@ pub fn write_uuid(out: &mut String, uuid: &[u8; 16]) {
 }
 
 /// Reads a `uuid`: upper or lower case, hyphens after any group of four digits, braces allowed.
-pub fn parse_uuid(text: &str) -> Result<[u8; 16]> {
+pub(crate) fn parse_uuid(text: &str) -> Result<[u8; 16]> {
     let bad = || SqlError::new(SqlState::INVALID_TEXT_REPRESENTATION, format!("invalid input syntax for type uuid: \"{text}\""));
     let bytes = text.as_bytes();
     let inner = match bytes {

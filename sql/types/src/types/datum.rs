@@ -157,7 +157,7 @@ pub fn compare_typed(ty: DataType, a: &Datum, b: &Datum) -> Ordering {
 }
 
 /// PostgreSQL's order of floats.
-pub fn compare_floats(a: f64, b: f64) -> Ordering {
+pub(crate) fn compare_floats(a: f64, b: f64) -> Ordering {
     a.partial_cmp(&b).unwrap_or_else(|| a.is_nan().cmp(&b.is_nan()))
 }
 

@@ -3,7 +3,7 @@
 /// Digits of the largest word, zeros behind a point, the point and a sign.
 const ROOM: usize = 64;
 /// Places behind the point for which there is room.
-pub const PLACES_MAX: u32 = 40;
+pub(crate) const PLACES_MAX: u32 = 40;
 
 /// The text of a number.
 pub struct Digits {

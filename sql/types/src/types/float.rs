@@ -145,12 +145,12 @@ fn write_float(out: &mut String, value: f64, single: bool, extra_float_digits: i
 }
 
 /// Appends a `float8` as PostgreSQL prints it.
-pub fn write_f64(out: &mut String, value: f64, extra_float_digits: i32) {
+pub(crate) fn write_f64(out: &mut String, value: f64, extra_float_digits: i32) {
     write_float(out, value, false, extra_float_digits);
 }
 
 /// Appends a `float4` as PostgreSQL prints it.
-pub fn write_f32(out: &mut String, value: f32, extra_float_digits: i32) {
+pub(crate) fn write_f32(out: &mut String, value: f32, extra_float_digits: i32) {
     write_float(out, f64::from(value), true, extra_float_digits);
 }
 
@@ -181,12 +181,12 @@ pub fn parse_f64(text: &str) -> Result<f64> {
 }
 
 /// Reads a `float4`.
-pub fn parse_f32(text: &str) -> Result<f32> {
+pub(crate) fn parse_f32(text: &str) -> Result<f32> {
     parse_checked(text, "real", |f: &f32| f.is_infinite() || *f == 0.0)
 }
 
 /// `float8` → `float4`, `22003` on overflow or underflow.
-pub fn to_f32(value: f64) -> Result<f32> {
+pub(crate) fn to_f32(value: f64) -> Result<f32> {
     let narrow = value as f32;
     let range = |what| Err(SqlError::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, format!("value out of range: {what}")));
     if narrow.is_infinite() && !value.is_infinite() {

@@ -37,9 +37,9 @@ const HOUR: i32 = 1 << 10;
 const MINUTE: i32 = 1 << 11;
 const SECOND: i32 = 1 << 12;
 /// All fields.
-pub const FULL_RANGE: i32 = 0x7FFF;
+pub(crate) const FULL_RANGE: i32 = 0x7FFF;
 /// No precision given.
-pub const FULL_PRECISION: i32 = 0xFFFF;
+pub(crate) const FULL_PRECISION: i32 = 0xFFFF;
 
 /// The field restrictions SQL can write after `interval`, with their bits.
 pub const RANGES: &[(&str, i32)] = &[
@@ -59,7 +59,7 @@ pub const RANGES: &[(&str, i32)] = &[
 ];
 
 /// The modifier of `interval [fields] [(precision)]`; `fields` in lower case (`day to second`).
-pub fn make_typmod(fields: Option<&str>, precision: Option<i32>) -> Option<i32> {
+pub(crate) fn make_typmod(fields: Option<&str>, precision: Option<i32>) -> Option<i32> {
     let range = match fields {
         None => FULL_RANGE,
         Some(name) => RANGES.iter().find(|(n, _)| *n == name)?.1,

@@ -21,9 +21,9 @@ pub const VALUE_BYTES_MAX: usize = 0x3fff_ffff;
 /// Most elements of an array: they take [`VALUE_BYTES_MAX`] in memory.
 pub const ELEMENTS_MAX: usize = VALUE_BYTES_MAX / size_of::<Datum>();
 /// Most levels of rows and arrays within each other.
-pub const ROW_DEPTH_MAX: usize = 1000;
+pub(crate) const ROW_DEPTH_MAX: usize = 1000;
 /// Most levels that a decoder accepts. No release could encode a deeper value on its stack.
-pub const STORED_DEPTH_MAX: usize = 1 << 19;
+pub(crate) const STORED_DEPTH_MAX: usize = 1 << 19;
 
 /// Runs one level of a recursion over a value, on a new stack segment if the present one is nearly used up.
 #[inline]

@@ -109,7 +109,7 @@ fn parse_oid(text: &str, ty: &str) -> Result<u32> {
 }
 
 /// A number as C's `strtoul` reads it without a base, which takes anything: octal after `0`, hexadecimal after `0x`, as far as there are digits. Below zero it wraps.
-pub fn c_unsigned(text: &str) -> u64 {
+pub(crate) fn c_unsigned(text: &str) -> u64 {
     let text = text.trim_start();
     let (negative, digits) = match text.strip_prefix('-') {
         Some(digits) => (true, digits),
@@ -153,7 +153,7 @@ pub(super) fn parse_counter(ty: DataType, text: &str) -> Result<u64> {
 }
 
 /// A `name`: cut to 63 bytes at a character boundary.
-pub fn truncate_name(text: &str) -> &str {
+pub(crate) fn truncate_name(text: &str) -> &str {
     if text.len() < 64 {
         return text;
     }

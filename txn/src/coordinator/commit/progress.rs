@@ -60,29 +60,29 @@ pub(super) enum Cleanup {
 
 impl Progress {
     /// The progress of a commit after a bulk load, which has written intents already.
-    pub fn after_bulk_load(writes: usize) -> Self {
+    pub(crate) fn after_bulk_load(writes: usize) -> Self {
         let mut progress = Progress::default();
         progress.begin_intents(writes);
         progress
     }
 
     /// Whether intents or a record may be there.
-    pub fn has_intents(&self) -> bool {
+    pub(crate) fn has_intents(&self) -> bool {
         self.intents.is_some()
     }
 
     /// From here on intents of so many writes may be there.
-    pub fn begin_intents(&mut self, writes: usize) -> &mut Intents {
+    pub(crate) fn begin_intents(&mut self, writes: usize) -> &mut Intents {
         self.intents.get_or_insert_with(|| Intents { held: vec![false; writes], ..Intents::default() })
     }
 
     /// Whether the record is staged, at whatever timestamp.
-    pub fn is_staged(&self) -> bool {
+    pub(crate) fn is_staged(&self) -> bool {
         self.intents.as_ref().is_some_and(|intents| intents.staged.is_some())
     }
 
     /// A one-phase request for `at` goes out.
-    pub fn send_one_phase(&mut self, at: Timestamp) {
+    pub(crate) fn send_one_phase(&mut self, at: Timestamp) {
         self.named = self.named.max(at);
     }
 
@@ -95,7 +95,7 @@ impl Progress {
     }
 
     /// The same, and what spoke against it stays: a version newer than the one that this attempt read (C4). Whatever is still under way will meet it, too.
-    pub fn refused_for_good(&mut self) {
+    pub(crate) fn refused_for_good(&mut self) {
         self.one_phase = OnePhase::Over;
     }
 
@@ -112,12 +112,12 @@ impl Progress {
     }
 
     /// Whether a one-phase request may have committed, or may yet, and nobody can tell.
-    pub fn is_ambiguous(&self) -> bool {
+    pub(crate) fn is_ambiguous(&self) -> bool {
         self.one_phase != OnePhase::Over
     }
 
     /// If so, a timestamp at or above the one that it names.
-    pub fn unanswered_at(&self) -> Option<Timestamp> {
+    pub(crate) fn unanswered_at(&self) -> Option<Timestamp> {
         self.is_ambiguous().then_some(self.named)
     }
 
@@ -148,7 +148,7 @@ impl Intents {
     }
 
     /// Whether the record is staged at this timestamp.
-    pub fn is_staged_at(&self, at: Timestamp) -> bool {
+    pub(crate) fn is_staged_at(&self, at: Timestamp) -> bool {
         self.staged == Some(at)
     }
 

@@ -119,13 +119,13 @@ impl<S> Queues<S> {
         NotificationQueue { bytes: self.bytes.load(Ordering::Relaxed), bytes_max: QUEUE_BYTES_MAX.min(self.memory.limit() / 8) }
     }
 
-    pub fn add_listener(&mut self, inbox: Arc<Inbox>) -> u64 {
+    pub(crate) fn add_listener(&mut self, inbox: Arc<Inbox>) -> u64 {
         self.next_listener += 1;
         self.inboxes.insert(self.next_listener, inbox);
         self.next_listener
     }
 
-    pub fn remove_listener(&mut self, listener: u64) {
+    pub(crate) fn remove_listener(&mut self, listener: u64) {
         self.only_channels.remove(&listener);
         let channels = self.inboxes.remove(&listener).map(|inbox| inbox.channels());
         channels.iter().flatten().for_each(|channel| self.unlisten(listener, channel));
@@ -231,7 +231,7 @@ impl<S> Queues<S> {
     }
 
     /// N5: subscriptions end with their epoch, and deliveries pause while the lease has lapsed.
-    pub fn follow_lease(&mut self, lease: Lease) {
+    pub(crate) fn follow_lease(&mut self, lease: Lease) {
         let before = self.lease;
         if lease.epoch != before.epoch && !Control::NotificationLease.is_off() {
             self.lose_all(NotificationLoss::LeaseLost);
@@ -248,12 +248,12 @@ impl<S> Queues<S> {
     }
 
     /// Ends every listener that has a channel.
-    pub fn lose_all(&mut self, loss: NotificationLoss) {
+    pub(crate) fn lose_all(&mut self, loss: NotificationLoss) {
         self.lose_channels(&self.channels.keys().cloned().collect::<Vec<_>>(), loss);
     }
 
     /// While the queue is too long, gives up the listener or the channel for which the most bytes wait.
-    pub fn enforce_limit(&mut self) {
+    pub(crate) fn enforce_limit(&mut self) {
         while self.usage().bytes > self.usage().bytes_max {
             let slowest = self.inboxes.iter().map(|(listener, inbox)| (inbox.bytes(), *listener)).max().filter(|(bytes, _)| *bytes > 0);
             let waiting = |channel: &Channel<S>| -> usize {

@@ -100,19 +100,19 @@ impl FastPath {
     }
 
     /// Moves one holder into the table, unless it is there.
-    pub fn move_holder(&self, slot: Slot, table: &mut LockTable) {
+    pub(crate) fn move_holder(&self, slot: Slot, table: &mut LockTable) {
         if let Some(Holder { session, epoch, held }) = self.0.lock(slot.shard).holders.remove(&slot.holder) {
             table.adopt(slot.holder, session, epoch, held.into_vec());
         }
     }
 
     /// Moves the releases and answers into the table, which bounds their number.
-    pub fn move_history(&self, table: &mut LockTable) {
+    pub(crate) fn move_history(&self, table: &mut LockTable) {
         self.0.lock_each().for_each(|mut shard| shard.move_history(table));
     }
 
     /// G6: moves everything into the table.
-    pub fn move_all(&self, table: &mut LockTable) {
+    pub(crate) fn move_all(&self, table: &mut LockTable) {
         if Control::FastPathLocks.is_off() {
             return;
         }

@@ -13,9 +13,9 @@ use serde::{Deserialize, Serialize};
 pub const LEASE: Duration = Duration::from_millis(800);
 
 /// The value of a live member's row.
-pub const LIVE: Bytes = Bytes::from_static(b"live");
+pub(crate) const LIVE: Bytes = Bytes::from_static(b"live");
 /// The value of an evicted member's row. The row is deleted when the member is fenced.
-pub const EVICTED: Bytes = Bytes::from_static(b"evicted");
+pub(crate) const EVICTED: Bytes = Bytes::from_static(b"evicted");
 
 /// A gateway from its joining to its eviction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -39,7 +39,7 @@ impl Member {
 }
 
 /// The key that every joining gateway writes. A transaction that began before the cluster's version rose commits only where it is absent.
-pub fn switch_key(watched: &Key) -> Key {
+pub(crate) fn switch_key(watched: &Key) -> Key {
     [&watched[..], &[0]].concat().into()
 }
 
@@ -120,7 +120,7 @@ impl Members {
     }
 
     /// Begins a new epoch, without a lease.
-    pub fn begin_epoch(&mut self, own: Member, watched: &Key) {
+    pub(crate) fn begin_epoch(&mut self, own: Member, watched: &Key) {
         (self.own, self.stage, self.until) = (Some((own, own.key(watched))), Stage::Unregistered, Timestamp::ZERO);
     }
 
@@ -136,12 +136,12 @@ impl Members {
     }
 
     /// The other members that may still commit transactions.
-    pub fn unfenced(&self) -> impl Iterator<Item = Member> + '_ {
+    pub(crate) fn unfenced(&self) -> impl Iterator<Item = Member> + '_ {
         self.others.iter().filter(|(_, standing)| **standing != Standing::Fenced).map(|(member, _)| *member)
     }
 
     /// The members that are evicted or fenced, and still have a row.
-    pub fn departed(&self) -> Vec<(Member, Standing)> {
+    pub(crate) fn departed(&self) -> Vec<(Member, Standing)> {
         self.others
             .iter()
             .filter(|(_, standing)| !matches!(standing, Standing::Live(_)))

@@ -107,7 +107,7 @@ pub(super) struct Upstream {
 
 impl Upstream {
     /// The next relayed read. `None`: the gateway must read for itself.
-    pub async fn next_read(&mut self, gateway: &Gateway, watched: &Key, is_urgent: bool) -> Option<Read> {
+    pub(crate) async fn next_read(&mut self, gateway: &Gateway, watched: &Key, is_urgent: bool) -> Option<Read> {
         if !is_in_use(gateway) || is_leaseholder(gateway) {
             return None;
         }

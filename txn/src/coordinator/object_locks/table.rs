@@ -139,7 +139,7 @@ impl LockTable {
         self.holders.get(&holder)
     }
 
-    pub fn holder_mut(&mut self, holder: AttemptId) -> Option<&mut Holder> {
+    pub(crate) fn holder_mut(&mut self, holder: AttemptId) -> Option<&mut Holder> {
         self.holders.get_mut(&holder)
     }
 
@@ -157,18 +157,18 @@ impl LockTable {
         self.holders.entry(holder).or_insert_with(|| Holder { session, epoch, ..Holder::default() });
     }
 
-    pub fn take_events(&mut self) -> Events {
+    pub(crate) fn take_events(&mut self) -> Events {
         std::mem::take(&mut self.events)
     }
 
     /// Locks that this table has not seen may have been held until `at`.
-    pub fn raise_low_water(&mut self, at: Timestamp) {
+    pub(crate) fn raise_low_water(&mut self, at: Timestamp) {
         self.low_water = self.low_water.max(at);
         self.events.cache_outdated = true;
     }
 
     /// Whether no write of the watched key can have committed since `read_at`, and none is announced (G5).
-    pub fn is_unchanged_since(&self, read_at: Timestamp) -> bool {
+    pub(crate) fn is_unchanged_since(&self, read_at: Timestamp) -> bool {
         let announced = self.objects.get(&b""[..]).is_some_and(|object| !object.grants.is_empty() || object.released[0] > read_at);
         !announced && self.low_water <= read_at
     }
@@ -180,7 +180,7 @@ impl LockTable {
     }
 
     /// Takes over when weak locks were released on the fast path, and the latest timestamp for which the watched key was answered from the cache.
-    pub fn note_history(&mut self, releases: impl Iterator<Item = (ObjectLock, Timestamp)>, answered: Timestamp) {
+    pub(crate) fn note_history(&mut self, releases: impl Iterator<Item = (ObjectLock, Timestamp)>, answered: Timestamp) {
         for (lock, at) in releases {
             let released = &mut self.objects.entry(lock.object).or_default().released[lock.mode as usize];
             *released = at.max(*released);
@@ -190,7 +190,7 @@ impl LockTable {
     }
 
     /// Whether a write of the watched key is announced.
-    pub fn is_announced(&self) -> bool {
+    pub(crate) fn is_announced(&self) -> bool {
         self.objects.get(&b""[..]).is_some_and(|object| !object.grants.is_empty())
     }
 
@@ -201,12 +201,12 @@ impl LockTable {
     }
 
     /// Whether another holder was granted a lock that conflicts with one of this holder's.
-    pub fn is_violated(&self, holder: AttemptId) -> bool {
+    pub(crate) fn is_violated(&self, holder: AttemptId) -> bool {
         self.holders.get(&holder).is_some_and(|own| self.conflicting_grants(holder, &own.held).next().is_some())
     }
 
     /// When conflicting locks were last released, if `holder` can take these weak locks without a wait.
-    pub fn free_since(&self, holder: AttemptId, locks: &[ObjectLock]) -> Option<Timestamp> {
+    pub(crate) fn free_since(&self, holder: AttemptId, locks: &[ObjectLock]) -> Option<Timestamp> {
         if locks.is_empty() {
             return Some(Timestamp::ZERO);
         }
@@ -214,7 +214,7 @@ impl LockTable {
     }
 
     /// Takes and confirms weak locks if that needs no wait. Answers when conflicting locks were last released.
-    pub fn take_at_once(&mut self, holder: AttemptId, locks: &[ObjectLock]) -> Option<Timestamp> {
+    pub(crate) fn take_at_once(&mut self, holder: AttemptId, locks: &[ObjectLock]) -> Option<Timestamp> {
         let new: SmallVec<[ObjectLock; 4]> = locks.iter().filter(|lock| !self.holds(holder, lock)).cloned().collect();
         let released = self.free_since(holder, &new)?;
         self.grant(holder, &new, true);

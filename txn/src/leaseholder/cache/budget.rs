@@ -100,7 +100,7 @@ impl Budget {
     }
 
     /// Counts a hit of a cache that has had `hits` with it.
-    pub fn count_hit(&self, hits: u64) {
+    pub(crate) fn count_hit(&self, hits: u64) {
         if hits.is_multiple_of(HITS_PER_REPORT) {
             self.hits.fetch_add(HITS_PER_REPORT, Ordering::Relaxed);
         }

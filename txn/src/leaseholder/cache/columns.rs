@@ -129,7 +129,7 @@ impl Columns {
     }
 
     /// Whether there is room for more than what is asked for.
-    pub fn is_roomy(&self) -> bool {
+    pub(crate) fn is_roomy(&self) -> bool {
         let (used, max) = self.budget.usage();
         used < max / 2
     }
@@ -174,7 +174,7 @@ impl Columns {
     }
 
     /// Ends a claim, and keeps what was packed of it, if it is still there.
-    pub fn keep_new(&mut self, number: u64, packed: Vec<(Span, Packed)>) {
+    pub(crate) fn keep_new(&mut self, number: u64, packed: Vec<(Span, Packed)>) {
         let Some(at) = self.claims.iter().position(|(claim, _)| *claim == number) else { return };
         let (_, claimed) = self.claims.swap_remove(at);
         for (span, packed) in packed {

@@ -16,7 +16,7 @@ use meridian_storage::{Key, Span};
 use crate::leaseholder::dead_runs::{DeadRun, Skip};
 
 /// At least this many dead rows must stand in front of a live one to be noted.
-pub const DEAD_MIN: usize = 4;
+pub(crate) const DEAD_MIN: usize = 4;
 /// Spans of a range; with more, the shorter half is forgotten.
 pub const SPANS_MAX: usize = 512;
 /// The most runs that one scan steps over. Spans that touch are one run.

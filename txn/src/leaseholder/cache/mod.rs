@@ -109,12 +109,12 @@ impl Cache {
     }
 
     /// The node's budget for timestamp caches.
-    pub fn mark_budget(&self) -> Arc<MarkBudget> {
+    pub(crate) fn mark_budget(&self) -> Arc<MarkBudget> {
         self.memory.marks.clone()
     }
 
     /// An empty cache for another range of this node, which shares the budgets.
-    pub fn sibling(&self) -> Self {
+    pub(crate) fn sibling(&self) -> Self {
         Cache::new(self.memory.clone())
     }
 
@@ -160,7 +160,7 @@ impl Cache {
     }
 
     /// The newest version of `key` for an attempt that has just locked it, or a ticket to keep that version.
-    pub fn look_locked(&mut self, key: &Key) -> Result<Option<Version>, Option<Ticket>> {
+    pub(crate) fn look_locked(&mut self, key: &Key) -> Result<Option<Version>, Option<Ticket>> {
         let known = self.rows.look_locked(key);
         if known.is_ok() {
             self.count_row_hit();
@@ -179,7 +179,7 @@ impl Cache {
     }
 
     /// Gives the memory of all rows back, but for those in columns.
-    pub fn forget_rows(&mut self) {
+    pub(crate) fn forget_rows(&mut self) {
         self.rows.clear();
         self.runs.clear();
         self.gaps.clear();

@@ -148,13 +148,13 @@ impl RowCache {
     }
 
     /// The read that has missed `key` will be repeated, which is no second read.
-    pub fn forget_miss(&mut self, key: &[u8]) {
+    pub(crate) fn forget_miss(&mut self, key: &[u8]) {
         let place = place_of(key);
         self.slot_for(place).filter(|slot| slot.missed == place.tag).into_iter().for_each(|slot| slot.missed = 0);
     }
 
     /// The newest version of `key` for an attempt that has just locked it and holds the mutex, or a ticket to keep that version.
-    pub fn look_locked(&mut self, key: &[u8]) -> Result<Option<Version>, Option<Ticket>> {
+    pub(crate) fn look_locked(&mut self, key: &[u8]) -> Result<Option<Version>, Option<Ticket>> {
         let (place, epoch) = (place_of(key), self.epoch);
         let Some(slot) = self.slot_for(place) else { return Err(None) };
         let ticket = Ticket { place, changes: slot.changes, epoch };
@@ -207,14 +207,14 @@ impl RowCache {
     }
 
     /// Keeps what was written to a row that was kept, for one who still holds the latch.
-    pub fn keep_written(&mut self, key: &Key, newest: &Version) {
+    pub(crate) fn keep_written(&mut self, key: &Key, newest: &Version) {
         if let Some(kept) = Kept::new(key, newest) {
             self.put(place_of(key), kept);
         }
     }
 
     /// The same for a new row. It displaces no other, since no transaction has read it yet.
-    pub fn keep_inserted(&mut self, key: &Key, newest: &Version) {
+    pub(crate) fn keep_inserted(&mut self, key: &Key, newest: &Version) {
         let place = place_of(key);
         match self.slot_for(place).map(|slot| slot.kept.is_some()) {
             Some(false) => self.keep_written(key, newest),
@@ -224,7 +224,7 @@ impl RowCache {
     }
 
     /// The same where an intent became a version: if the key was kept before the intent came, and nothing else took its place since.
-    pub fn keep_again(&mut self, key: &Key, newest: &Version) {
+    pub(crate) fn keep_again(&mut self, key: &Key, newest: &Version) {
         let place = place_of(key);
         let Some(segment) = self.segments.get(place.segment) else { return };
         let slot = segment.slots.get(place.tag as usize & segment.slots.len().wrapping_sub(1));

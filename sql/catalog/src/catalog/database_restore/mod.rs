@@ -282,7 +282,7 @@ impl DatabaseRestore {
     }
 
     /// Whether one of its tables had a storage id in this range.
-    pub fn has_storage_in(&self, ids: std::ops::RangeInclusive<Oid>) -> bool {
+    pub(crate) fn has_storage_in(&self, ids: std::ops::RangeInclusive<Oid>) -> bool {
         !ids.is_empty() && self.tables.range(ids).next().is_some()
     }
 

@@ -28,7 +28,7 @@ pub(super) enum Class {
 
 impl Class {
     /// What the values of a `reg…` type refer to.
-    pub fn of_values(ty: DataType) -> Option<Class> {
+    pub(crate) fn of_values(ty: DataType) -> Option<Class> {
         match ty {
             DataType::REGCLASS | DataType::REGTYPE => Some(Class::Object),
             DataType::REGPROC | DataType::REGPROCEDURE => Some(Class::Function),
@@ -92,7 +92,7 @@ impl Numbering {
     }
 
     /// The new OID of a type.
-    pub fn get_type(&self, ty: DataType) -> DataType {
+    pub(crate) fn get_type(&self, ty: DataType) -> DataType {
         DataType(self.get(Class::Object, ty.0))
     }
 }

@@ -64,13 +64,13 @@ impl Shapes<'_> {
     }
 
     /// Whether a column of this type can have an OID in a row. Arrays, ranges and fields name their types; a plain enum does not.
-    pub fn has_oids_in_rows(&self, ty: DataType) -> bool {
+    pub(crate) fn has_oids_in_rows(&self, ty: DataType) -> bool {
         let ty = self.base(ty);
         (ty.is_own() && !ty.is_enum()) || self.has_references(ty)
     }
 
     /// Whether it can have one in a key. There only fields and bounds name their types.
-    pub fn has_oids_in_keys(&self, ty: DataType) -> bool {
+    pub(crate) fn has_oids_in_keys(&self, ty: DataType) -> bool {
         let ty = self.base(ty);
         // A field that is itself composite is named `record`.
         let is_named = |part: DataType| ty.element().is_none() && part.is_own() && !part.is_composite();

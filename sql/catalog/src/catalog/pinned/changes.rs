@@ -172,7 +172,7 @@ pub fn column_reference(target: Oid, name: &str) -> Option<Ident> {
 }
 
 /// Replaces pinned targets and their columns by their present names.
-pub fn name_targets(tree: &mut impl VisitMut, catalog: &CatalogSnapshot) {
+pub(crate) fn name_targets(tree: &mut impl VisitMut, catalog: &CatalogSnapshot) {
     let present = |name: &mut Ident| field_name(&name.value).into_iter().for_each(|column| *name = identifier(&column));
     let mut has_target = false;
     each_statement(tree, |statement| {

@@ -157,7 +157,7 @@ impl Named for DataType {
 }
 
 /// The name of an array type over a type of this name.
-pub fn array_name(element: &str) -> String {
+pub(crate) fn array_name(element: &str) -> String {
     let mut name = format!("_{element}");
     while name.len() > MAX_IDENTIFIER {
         name.pop();

@@ -11,7 +11,7 @@ use crate::error::Result;
 
 impl DdlRun<'_> {
     /// Has the partitions of a table, or of the table that a partition is of, follow what has changed there.
-    pub async fn settle_partitions(&mut self, id: Oid) -> Result<()> {
+    pub(crate) async fn settle_partitions(&mut self, id: Oid) -> Result<()> {
         let Some(found) = self.catalog().relations.get(&id) else { return Ok(()) };
         let id = found.partition.as_ref().map_or(id, |of| of.table);
         let table = self.current(id)?;

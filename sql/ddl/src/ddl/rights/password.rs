@@ -40,7 +40,7 @@ pub fn md5_answer(verifier: &str, salt: &[u8]) -> Option<String> {
 }
 
 /// What is stored of a role's password; `None`: it is empty, in whatever form. What is given in a stored form already is kept.
-pub fn stored_password(password: &str, role: &str, as_md5: bool) -> Option<String> {
+pub(crate) fn stored_password(password: &str, role: &str, as_md5: bool) -> Option<String> {
     if is_md5(password) {
         return Some(password.to_owned()).filter(|given| *given != md5_verifier("", role));
     }

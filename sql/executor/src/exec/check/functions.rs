@@ -129,7 +129,7 @@ fn refuse_uncheckable(index: &IndexDescriptor, name: &str) -> Result<()> {
 }
 
 /// `bt_index_check()` and `bt_index_parent_check()`. An index has no pages here, so every form compares it with its table in both directions.
-pub fn verify_index<'a>(oid: Oid, cx: &'a mut ExecContext<'_>) -> BoxFuture<'a, Result<Datum>> {
+pub(crate) fn verify_index<'a>(oid: Oid, cx: &'a mut ExecContext<'_>) -> BoxFuture<'a, Result<Datum>> {
     Box::pin(async move {
         let owner = cx.catalog.table_of_index(oid).filter(|owner| is_in_this_database(owner, cx)).cloned();
         let owner = owner.ok_or_else(|| wrong_object(oid, "an index", cx))?;

@@ -41,7 +41,7 @@ impl RowsPass {
     }
 
     /// A pass that only decodes the rows.
-    pub fn without_constraints(table: &Arc<CheckedTable>) -> Self {
+    pub(crate) fn without_constraints(table: &Arc<CheckedTable>) -> Self {
         RowsPass { table: table.clone(), not_null: Vec::new(), checks: Vec::new(), verifies_partition: false }
     }
 }

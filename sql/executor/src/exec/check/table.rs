@@ -94,7 +94,7 @@ impl CheckedTable {
     }
 
     /// The part of [`Self::prepare_for`] that calls functions of users. They run as the table's owner.
-    pub async fn call_functions(&self, index: u32, row: &mut [Datum], cx: &mut ExecContext<'_>) -> Result<bool> {
+    pub(crate) async fn call_functions(&self, index: u32, row: &mut [Datum], cx: &mut ExecContext<'_>) -> Result<bool> {
         let (owner, keys) = (Some(self.relation.owner), &self.index(index)?.keys);
         if let Some((_, predicate)) = self.checks.predicates.iter().find(|(id, _)| *id == index)
             && !satisfies(owner, predicate, row, cx).await?

@@ -41,7 +41,7 @@ impl Slot {
     }
 
     /// A column with just the rows that are shown.
-    pub fn lined(&self) -> Arc<Column> {
+    pub(crate) fn lined(&self) -> Arc<Column> {
         match &self.rows {
             None => self.column.clone(),
             Some(rows) => Arc::new(self.column.gather(rows)),
@@ -110,7 +110,7 @@ impl ColumnBatch {
     }
 
     /// The same rows by column.
-    pub fn from_rows(rows: RowBatch) -> Self {
+    pub(crate) fn from_rows(rows: RowBatch) -> Self {
         let (len, width) = (rows.len, rows.width);
         let mut builders: Vec<Builder> = (0..width).map(|_| Builder::default()).collect();
         for (at, datum) in rows.datums.into_iter().enumerate() {
@@ -138,7 +138,7 @@ impl ColumnBatch {
     }
 
     /// What expressions over its rows read.
-    pub fn lined<'e>(&self, exprs: impl IntoIterator<Item = &'e Expr>) -> Lined {
+    pub(crate) fn lined<'e>(&self, exprs: impl IntoIterator<Item = &'e Expr>) -> Lined {
         let mut columns = vec![NOTHING.clone(); self.slots.len()];
         let mut known = vec![false; self.slots.len()];
         for ordinal in exprs.into_iter().flat_map(ordinals) {
@@ -204,7 +204,7 @@ impl Batch {
     }
 
     /// By column.
-    pub fn into_columns(self) -> ColumnBatch {
+    pub(crate) fn into_columns(self) -> ColumnBatch {
         match self {
             Batch::Rows(rows) => ColumnBatch::from_rows(rows),
             Batch::Columns(columns) => columns,

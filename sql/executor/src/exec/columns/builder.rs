@@ -67,7 +67,7 @@ impl Builder {
     }
 
     /// Adds a NULL.
-    pub fn push_null(&mut self) {
+    pub(crate) fn push_null(&mut self) {
         match &mut self.form {
             Form::Empty => {}
             Form::Integers(_, values) => values.push(0),
@@ -105,7 +105,7 @@ impl Builder {
 
     /// Adds a `float8`, if the column is one of those.
     #[inline]
-    pub fn push_float(&mut self, value: f64) -> bool {
+    pub(crate) fn push_float(&mut self, value: f64) -> bool {
         match &mut self.form {
             Form::Floats(values) => values.push(value),
             Form::Empty => {
@@ -121,7 +121,7 @@ impl Builder {
 
     /// Adds a truth, if the column is one of those.
     #[inline]
-    pub fn push_truth(&mut self, value: bool) -> bool {
+    pub(crate) fn push_truth(&mut self, value: bool) -> bool {
         match &mut self.form {
             Form::Truths(codes) => codes.push(truth_code(Some(value))),
             Form::Empty => {
@@ -137,7 +137,7 @@ impl Builder {
 
     /// Adds a string, which is UTF-8, if the column is one of text and has room for it.
     #[inline]
-    pub fn push_text(&mut self, string: &[u8]) -> bool {
+    pub(crate) fn push_text(&mut self, string: &[u8]) -> bool {
         if matches!(self.form, Form::Empty) {
             let mut strings = Strings::default();
             (0..self.rows).for_each(|_| {

@@ -190,7 +190,7 @@ pub struct Column {
 static TRUTHS: LazyLock<Arc<[Datum]>> = LazyLock::new(|| Arc::from([Datum::Bool(false), Datum::Bool(true), Datum::Null]));
 
 /// The code of a truth there.
-pub fn truth_code(truth: Option<bool>) -> u16 {
+pub(crate) fn truth_code(truth: Option<bool>) -> u16 {
     truth.map_or(2, u16::from)
 }
 
@@ -203,7 +203,7 @@ impl Column {
     }
 
     /// Makes a column of truths from their [`truth_code`].
-    pub fn of_truths(codes: Vec<u16>) -> Self {
+    pub(crate) fn of_truths(codes: Vec<u16>) -> Self {
         Column { nulls: Vec::new(), values: Values::Coded { codes, values: TRUTHS.clone() } }
     }
 
@@ -213,7 +213,7 @@ impl Column {
     }
 
     /// Makes a column of integers, with their NULLs (or none).
-    pub fn of_integers(kind: Kind, values: Vec<i64>, nulls: Vec<bool>) -> Self {
+    pub(crate) fn of_integers(kind: Kind, values: Vec<i64>, nulls: Vec<bool>) -> Self {
         let live = |row: &usize| !nulls.get(*row).copied().unwrap_or(false);
         let mut bounds: Option<(i64, i64)> = None;
         for value in (0..values.len()).filter(live).map(|row| values[row]) {
@@ -335,7 +335,7 @@ impl Column {
     }
 
     /// The same with every row's value in a dictionary, where that is larger than a word: for a column whose rows are shown again and again.
-    pub fn into_dictionary(self) -> Column {
+    pub(crate) fn into_dictionary(self) -> Column {
         let is_wide = matches!(self.values, Values::Texts(_) | Values::Datums(_));
         if !is_wide || self.len() >= DICTIONARY_MAX {
             return self;

@@ -102,13 +102,13 @@ fn is_integer(ty: DataType) -> bool {
 }
 
 /// Whether values of all these types are equal just when their words are.
-pub fn are_exact(mut types: impl Iterator<Item = DataType>) -> bool {
+pub(crate) fn are_exact(mut types: impl Iterator<Item = DataType>) -> bool {
     types.all(|ty| is_integer(ty) || is_exact(ty))
 }
 
 impl Keys {
     /// For the sides of a join, whose keys have these types; `None`: some are equal without being the same.
-    pub fn of_join(types: impl Iterator<Item = DataType>) -> Option<Keys> {
+    pub(crate) fn of_join(types: impl Iterator<Item = DataType>) -> Option<Keys> {
         let form = |ty| {
             if is_integer(ty) { Some(Form::Integer) } else { is_exact(ty).then(|| Form::Other(Numbers::default())) }
         };

@@ -86,7 +86,7 @@ impl Building {
     }
 
     /// The rows so far. Called if there is no room for more.
-    pub fn into_batches(self) -> Vec<ColumnBatch> {
+    pub(crate) fn into_batches(self) -> Vec<ColumnBatch> {
         self.batches
     }
 

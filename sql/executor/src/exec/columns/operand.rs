@@ -73,7 +73,7 @@ impl Operand<'_> {
     }
 
     /// The values of the selected rows alone, as a column.
-    pub fn into_column(self, selected: &[u32]) -> Column {
+    pub(crate) fn into_column(self, selected: &[u32]) -> Column {
         match self {
             Operand::Const(value) => Column::repeated(value, selected.len()),
             Operand::Column(column) => column.gather(selected),

@@ -51,7 +51,7 @@ impl Sorting {
     }
 
     /// The rows as they came.
-    pub fn into_batches(self) -> Vec<ColumnBatch> {
+    pub(crate) fn into_batches(self) -> Vec<ColumnBatch> {
         self.batches
     }
 
@@ -70,7 +70,7 @@ impl Sorting {
     ///
     /// # Errors
     /// As before.
-    pub fn finish_with_keys(self) -> Result<InOrder> {
+    pub(crate) fn finish_with_keys(self) -> Result<InOrder> {
         let Sorting { orders, mut batches, reservation } = self;
         let columns = if batches.len() == 1 { batches.remove(0) } else { joined(&batches)? };
         drop(batches);
@@ -165,7 +165,7 @@ fn without_blanks(string: &[u8]) -> &[u8] {
 }
 
 /// The rows, out of `len`, whose value does not come behind another one.
-pub fn not_behind(slot: &Slot, len: usize, other: &Datum, order: &Order) -> Vec<usize> {
+pub(crate) fn not_behind(slot: &Slot, len: usize, other: &Datum, order: &Order) -> Vec<usize> {
     let column = &slot.column;
     let at = |row: usize| slot.rows.as_ref().map_or(row as u32, |rows| rows[row]);
     if let (Values::Integers { kind, values, .. }, Some((of, bound))) = (&column.values, Kind::of(other))

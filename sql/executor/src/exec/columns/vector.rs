@@ -50,7 +50,7 @@ impl Vector {
     }
 
     /// The same as a column.
-    pub fn into_column(self) -> Column {
+    pub(crate) fn into_column(self) -> Column {
         if let Lanes::Scaled(values, _) = &self.lanes {
             return Column::new((0..values.len()).map(|row| self.datum(row)));
         }

@@ -35,7 +35,7 @@ impl ChangedKeys {
     }
 
     /// Starts a batch, and removes its rows that were changed before. `records`: the others count as changed from now on.
-    pub async fn remove_changed(
+    pub(crate) async fn remove_changed(
         &mut self,
         writer: &TableWriter,
         batch: &mut RowBatch,

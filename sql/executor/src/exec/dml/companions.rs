@@ -37,7 +37,7 @@ pub(in crate::exec) struct Companion {
 }
 
 impl Companion {
-    pub fn suffix_of(entry: &[u8]) -> &[u8] {
+    pub(crate) fn suffix_of(entry: &[u8]) -> &[u8] {
         ordinary_key(entry).get(INDEX_PREFIX_BYTES..).unwrap_or_default()
     }
 

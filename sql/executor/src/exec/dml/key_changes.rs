@@ -52,7 +52,7 @@ impl KeyChanges {
     }
 
     /// Whether the changes of a table are logged.
-    pub fn is_watched(&self, table: Oid) -> bool {
+    pub(crate) fn is_watched(&self, table: Oid) -> bool {
         self.watched.iter().any(|watch| watch.upgrade().is_some_and(|watched| *watched == table))
     }
 

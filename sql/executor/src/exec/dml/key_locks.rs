@@ -33,7 +33,7 @@ impl KeyLocks<'_> {
     }
 
     /// [`Self::take`] for a statement that has just locked `releasable`, and gives those locks up too before it waits for a row.
-    pub async fn take_or_release(
+    pub(crate) async fn take_or_release(
         &self,
         mut keys: Vec<Bytes>,
         releasable: &[Bytes],
@@ -61,7 +61,7 @@ impl KeyLocks<'_> {
     }
 
     /// [`Self::take`] if no key and no row is busy. Otherwise it takes nothing.
-    pub async fn try_take(&self, mut keys: Vec<Bytes>, known: &mut UniqueKeys, cx: &mut ExecContext<'_>) -> Result<Option<StoredRows>> {
+    pub(crate) async fn try_take(&self, mut keys: Vec<Bytes>, known: &mut UniqueKeys, cx: &mut ExecContext<'_>) -> Result<Option<StoredRows>> {
         keys.retain(|key| !known.contains_key(key));
         keys.sort_unstable();
         keys.dedup();

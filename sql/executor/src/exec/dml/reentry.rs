@@ -238,7 +238,7 @@ pub(crate) struct WaitingRows(VecDeque<RowBatch>);
 
 impl WaitingRows {
     /// Leaves the first row in `batch` and keeps the others, if the statement calls a volatile function.
-    pub fn keep_rest(&mut self, batch: &mut RowBatch, cx: &ExecContext<'_>) {
+    pub(crate) fn keep_rest(&mut self, batch: &mut RowBatch, cx: &ExecContext<'_>) {
         if cx.state.reentry.calls_volatile && batch.len > 1 {
             self.0.extend(batch.rows().skip(1).map(RowBatch::of_row));
             batch.truncate(1);

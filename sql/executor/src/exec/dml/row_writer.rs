@@ -65,7 +65,7 @@ impl RowWriter {
     }
 
     /// Locks the unique keys of the next new rows in one round, instead of one round for each row.
-    pub async fn lock_ahead(&mut self, rows: &[&[Datum]], cx: &mut ExecContext<'_>) -> Result<()> {
+    pub(crate) async fn lock_ahead(&mut self, rows: &[&[Datum]], cx: &mut ExecContext<'_>) -> Result<()> {
         self.locked.clear();
         if rows.len() < 2 {
             return Ok(());
@@ -86,7 +86,7 @@ impl RowWriter {
     }
 
     /// The same for the companions of the rows that are changed next.
-    pub async fn lock_companions_ahead(&mut self, rows: Vec<&[Datum]>, cx: &mut ExecContext<'_>) -> Result<()> {
+    pub(crate) async fn lock_companions_ahead(&mut self, rows: Vec<&[Datum]>, cx: &mut ExecContext<'_>) -> Result<()> {
         if let Some(writer) = &self.table {
             self.locked = writer.lock_companions(rows, cx).await?;
         }
@@ -136,7 +136,7 @@ impl RowWriter {
     }
 
     /// The second half of [`Self::insert`].
-    pub async fn write_new(&mut self, row: &[Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
+    pub(crate) async fn write_new(&mut self, row: &[Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
         if let Some(writer) = &self.table {
             let entries = writer.entries_with_calls(row, checks, cx).await?;
             let keys: Vec<Bytes> = entries.iter().filter(|entry| writer.is_checked(entry)).map(|entry| entry.key.clone()).collect();

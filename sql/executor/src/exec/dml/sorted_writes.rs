@@ -37,7 +37,7 @@ impl SortedWrites {
     }
 
     /// The writes that turn the entries `before` of one row into those `after`.
-    pub fn push_difference(&mut self, before: &[Entry], after: &[Entry]) -> Result<()> {
+    pub(crate) fn push_difference(&mut self, before: &[Entry], after: &[Entry]) -> Result<()> {
         let (old, new) = (ByKey::new(before), ByKey::new(after));
         for entry in before.iter().filter(|entry| new.get(&entry.key).is_none()) {
             self.push(entry.layout, &entry.key, None)?;

@@ -83,7 +83,7 @@ impl Writing {
     }
 
     /// Updates the only row of a statement whose assignments have no subquery. Returns the row that RETURNING sees.
-    pub async fn update_row(&self, update: &Update, source: Vec<Datum>, cx: &mut ExecContext<'_>) -> Result<Vec<Datum>> {
+    pub(crate) async fn update_row(&self, update: &Update, source: Vec<Datum>, cx: &mut ExecContext<'_>) -> Result<Vec<Datum>> {
         self.writer.prepare(cx).await?;
         let (width, mut written) = (self.writer.reader.width, source.clone());
         let (old, new) = (&source[..width], &mut written[..width]);

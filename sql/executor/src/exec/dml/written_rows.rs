@@ -89,7 +89,7 @@ impl WrittenRows {
     }
 
     /// Whether the written rows of this table are recorded.
-    pub fn tracks(&self, table: Oid) -> bool {
+    pub(crate) fn tracks(&self, table: Oid) -> bool {
         self.tables.contains(&table)
     }
 
@@ -118,7 +118,7 @@ impl WrittenRows {
     }
 
     /// Whether the statement has written this row.
-    pub fn contains_row(&self, writer: &TableWriter, row: &[Datum]) -> Result<bool> {
+    pub(crate) fn contains_row(&self, writer: &TableWriter, row: &[Datum]) -> Result<bool> {
         Ok(!self.keys.is_empty() && self.keys.contains(&writer.primary_key(row)?)?)
     }
 
@@ -132,7 +132,7 @@ impl WrittenRows {
 }
 
 /// Those of `keys` whose rows the transaction has written since the snapshot of a locking query.
-pub async fn written_later(keys: Vec<Bytes>, cx: &mut ExecContext<'_>) -> Result<FxHashSet<Bytes>> {
+pub(crate) async fn written_later(keys: Vec<Bytes>, cx: &mut ExecContext<'_>) -> Result<FxHashSet<Bytes>> {
     let mut written = Vec::new();
     for key in keys {
         written.extend(cx.own_write(&key).await?.map(|value| (key, Got::Value(value))));
@@ -145,7 +145,7 @@ pub async fn written_later(keys: Vec<Bytes>, cx: &mut ExecContext<'_>) -> Result
 }
 
 /// Whether a locking read has to ask [`written_later`].
-pub fn may_be_written_later(cx: &ExecContext<'_>) -> bool {
+pub(crate) fn may_be_written_later(cx: &ExecContext<'_>) -> bool {
     cx.state.only_reads && cx.txn.has_writes()
 }
 

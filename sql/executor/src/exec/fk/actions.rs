@@ -155,7 +155,7 @@ async fn run_pass(changes: &[ParentChange], pass: Pass, cx: &mut ExecContext<'_>
 }
 
 /// Parent key values in the child columns' types.
-pub fn to_child_types(key: &ForeignKey, values: &[Vec<Datum>], cx: &mut ExecContext<'_>) -> Result<Vec<Vec<Datum>>> {
+pub(crate) fn to_child_types(key: &ForeignKey, values: &[Vec<Datum>], cx: &mut ExecContext<'_>) -> Result<Vec<Vec<Datum>>> {
     let descriptor = key.descriptor()?;
     let child = table_of(&key.child)?;
     let parent = cx.relation(descriptor.referenced_table)?;

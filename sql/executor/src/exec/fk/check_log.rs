@@ -158,7 +158,7 @@ impl CheckLog {
     }
 
     /// Whether one of the checks looks for children.
-    pub fn seeks_children(&self) -> bool {
+    pub(crate) fn seeks_children(&self) -> bool {
         self.samples().any(|check| matches!(check, Check::NoChildren { .. }))
     }
 
@@ -174,7 +174,7 @@ impl CheckLog {
         groups
     }
 
-    pub fn into_queue(self) -> CheckQueue {
+    pub(crate) fn into_queue(self) -> CheckQueue {
         CheckQueue { first: VecDeque::new(), spilled: self.spilled, next_batch: 0, newest: self.newest }
     }
 }

@@ -60,7 +60,7 @@ impl Equality {
     }
 
     /// [`Equality::folded`] for many keys.
-    pub fn all_folded<'k>(&self, columns: &[u32], keys: &'k [Vec<Datum>]) -> Result<Cow<'k, [Vec<Datum>]>> {
+    pub(crate) fn all_folded<'k>(&self, columns: &[u32], keys: &'k [Vec<Datum>]) -> Result<Cow<'k, [Vec<Datum>]>> {
         if self.compares_bytes() {
             return Ok(Cow::Borrowed(keys));
         }
@@ -68,7 +68,7 @@ impl Equality {
     }
 
     /// The expression for [`Equality::folded`] of one column.
-    pub fn folded_expr(&self, column: u32, value: Expr) -> Expr {
+    pub(crate) fn folded_expr(&self, column: u32, value: Expr) -> Expr {
         match self.locale(column) {
             Some(locale) => folded_key(value, locale),
             None if self.padded.contains(&column) => {
@@ -79,7 +79,7 @@ impl Equality {
     }
 
     /// How many of the first declared keys of a child's index are among `columns`, and are compared as the foreign key compares them.
-    pub fn leading_keys(&self, index: &IndexDescriptor, columns: &[u32]) -> usize {
+    pub(crate) fn leading_keys(&self, index: &IndexDescriptor, columns: &[u32]) -> usize {
         let first = index.keys.len() - index.declared().len();
         let keys = index.declared().iter().zip(first..);
         keys.take_while(|(key, at)| columns.contains(&key.column) && index.folding_of_key(*at) == self.locale(key.column)).count()

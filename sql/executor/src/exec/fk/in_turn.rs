@@ -49,7 +49,7 @@ impl ChecksInTurn {
     }
 
     /// Makes the checks that precede the event with this number.
-    pub async fn make_before(&mut self, event: i64, cx: &mut ExecContext<'_>) -> Result<()> {
+    pub(crate) async fn make_before(&mut self, event: i64, cx: &mut ExecContext<'_>) -> Result<()> {
         let (last_turn, mut due) = (if event == i64::MAX { LAST_TURN } else { event - 1 }, CheckLog::default());
         while let Some((turn, check)) = self.waiting.pop(last_turn, &cx.cancel).await? {
             due.push(turn, check);

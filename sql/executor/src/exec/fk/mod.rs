@@ -309,7 +309,7 @@ impl DueChecks {
     }
 
     /// Makes those of the first `count` checks that are not made yet. Before the commit, those that are still deferred go back to the transaction.
-    pub async fn make_first(&mut self, count: usize, cx: &mut ExecContext<'_>) -> Result<()> {
+    pub(crate) async fn make_first(&mut self, count: usize, cx: &mut ExecContext<'_>) -> Result<()> {
         let due = count.min(self.total).saturating_sub(self.made);
         if due == 0 {
             return Ok(());
@@ -331,7 +331,7 @@ fn begin_row(cx: &mut ExecContext<'_>) -> Result<()> {
 }
 
 /// Notes a new row.
-pub fn note_insert(relation: &Arc<RelationDescriptor>, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
+pub(crate) fn note_insert(relation: &Arc<RelationDescriptor>, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
     let table = table_of(relation)?;
     begin_row(cx)?;
     if relation.by_row().is_some() && cx.deferred.separation.deleted_from.contains(&relation.id) {
@@ -423,7 +423,7 @@ fn note_child(
 }
 
 /// Notes a changed row.
-pub fn note_update(relation: &Arc<RelationDescriptor>, old: &[Datum], new: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
+pub(crate) fn note_update(relation: &Arc<RelationDescriptor>, old: &[Datum], new: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
     let table = table_of(relation)?;
     begin_row(cx)?;
     note_nested_change(relation, old, cx)?;
@@ -479,7 +479,7 @@ fn keys_of(table: &TableDescriptor, row: &[Datum]) -> Vec<Datum> {
 }
 
 /// Notes a deleted row.
-pub fn note_delete(relation: &Arc<RelationDescriptor>, old: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
+pub(crate) fn note_delete(relation: &Arc<RelationDescriptor>, old: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
     let table = table_of(relation)?;
     if let Some(log) = cx.functions.key_changes() {
         log.note(relation, old, None);
@@ -715,7 +715,7 @@ async fn number_of_child(key: &ForeignKey, values: &[Datum], cx: &mut ExecContex
 }
 
 /// `23503` of the child's side. `number`: that of the child's partition, if it has any.
-pub fn not_present(key: &ForeignKey, values: &[Datum], number: Option<&Datum>, cx: &ExecContext<'_>) -> Result<SqlError> {
+pub(crate) fn not_present(key: &ForeignKey, values: &[Datum], number: Option<&Datum>, cx: &ExecContext<'_>) -> Result<SqlError> {
     let descriptor = key.descriptor()?;
     let parent = cx.relation(key.child.referenced_by_key(descriptor))?;
     let child = holder(&cx.catalog, &key.child, number);

@@ -64,7 +64,7 @@ impl ChangeLog {
         Ok(())
     }
 
-    pub fn into_queue(self) -> Result<ChangeQueue> {
+    pub(crate) fn into_queue(self) -> Result<ChangeQueue> {
         let spilled = self.spilled.map(|file| file.finish().map(Box::new)).transpose()?;
         let mut queue = ChangeQueue { first: VecDeque::new(), spilled, tables: self.tables, newest: self.newest };
         queue.refill()?;
@@ -78,7 +78,7 @@ impl ChangeQueue {
     }
 
     /// Takes some of the changes that precede the trigger event with this number. None, if there are no more.
-    pub fn take_before(&mut self, event: i64) -> Result<Vec<ParentChange>> {
+    pub(crate) fn take_before(&mut self, event: i64) -> Result<Vec<ParentChange>> {
         let due = self.first.iter().take_while(|change| change.after_event < event).count();
         let changes = self.first.drain(..due).collect();
         if self.first.is_empty() {

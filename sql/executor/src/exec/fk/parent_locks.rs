@@ -33,7 +33,7 @@ impl ParentLocks {
     }
 
     /// Whether parents are locked.
-    pub fn is_locking(&self) -> bool {
+    pub(crate) fn is_locking(&self) -> bool {
         self.lock.is_some()
     }
 
@@ -66,7 +66,7 @@ impl ParentLocks {
     }
 
     /// The primary keys of the rows that have `keys` in the snapshot. Takes no lock.
-    pub async fn read_row_keys(&self, keys: &[Key], cx: &mut ExecContext<'_>) -> Result<Vec<Option<Key>>> {
+    pub(crate) async fn read_row_keys(&self, keys: &[Key], cx: &mut ExecContext<'_>) -> Result<Vec<Option<Key>>> {
         let answers = cx.get(gets(keys, self.columns(), None)).await?;
         keys.iter().zip(&answers).map(|(key, got)| self.row_key(key, got)).collect()
     }

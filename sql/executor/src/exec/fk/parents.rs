@@ -185,7 +185,7 @@ async fn missing_among(key: &ForeignKey, keys: &KeyMap, cx: &mut ExecContext<'_>
 }
 
 /// Positions of those of `values` (in child columns' order and types) without a parent. The parents found stay locked.
-pub async fn missing_parents(key: &ForeignKey, values: &[Vec<Datum>], cx: &mut ExecContext<'_>) -> Result<Vec<usize>> {
+pub(crate) async fn missing_parents(key: &ForeignKey, values: &[Vec<Datum>], cx: &mut ExecContext<'_>) -> Result<Vec<usize>> {
     if key.gives_region() {
         return region_moves::move_to_parents(key, values, None, cx).await;
     }

@@ -62,7 +62,7 @@ pub(super) fn spread<'t>(table: &'t TableDescriptor, by_row: &'t ByRow) -> impl 
 }
 
 /// Notes which columns of an INSERT get values that are new by themselves.
-pub fn note_fresh(relation: &RelationDescriptor, source: &Plan, columns: &[u32], checks: &mut StatementChecks) {
+pub(crate) fn note_fresh(relation: &RelationDescriptor, source: &Plan, columns: &[u32], checks: &mut StatementChecks) {
     checks.known.fresh.retain(|(table, _)| *table != relation.id);
     let (Some(_), Node::Values { rows }) = (relation.by_row(), &source.node) else { return };
     let fresh = |value: Option<&Expr>| matches!(value, Some(Expr::Call { function, .. }) if FRESH_VALUES.contains(&function.0.name));

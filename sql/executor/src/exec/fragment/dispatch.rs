@@ -127,7 +127,7 @@ impl Run {
     }
 
     /// Call while the gateway reads outputs.
-    pub async fn keep_outputs(&mut self) {
+    pub(crate) async fn keep_outputs(&mut self) {
         if self.kept_alive.elapsed() >= LOST_AFTER {
             self.renew_outputs().await;
             self.kept_alive = Instant::now();

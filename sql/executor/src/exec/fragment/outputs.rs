@@ -125,7 +125,7 @@ impl Outputs {
         drop(outputs);
     }
 
-    pub fn free_abandoned(&self) {
+    pub(crate) fn free_abandoned(&self) {
         self.0.lock().retain(|_, run| run.heard.elapsed() < ABANDONED_AFTER);
     }
 }

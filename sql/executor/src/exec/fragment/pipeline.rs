@@ -118,7 +118,7 @@ impl Pipeline {
     }
 
     /// The figures of its first step, while it runs.
-    pub fn first_figures(&self) -> Arc<Mutex<Figures>> {
+    pub(crate) fn first_figures(&self) -> Arc<Mutex<Figures>> {
         self.figures.first().cloned().unwrap_or_default()
     }
 

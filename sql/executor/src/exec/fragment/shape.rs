@@ -32,13 +32,13 @@ impl<'p> Join<'p> {
     }
 
     /// The side whose rows the fragments divide among them.
-    pub fn divided_side(&self) -> Option<usize> {
+    pub(crate) fn divided_side(&self) -> Option<usize> {
         let [left, right] = self.sides.map(largest_scan);
         Some(usize::from(is_right_divided(self.kind, left?, right?)))
     }
 
     /// Whether a filter may leave so few rows of one side that the gateway would look their partners up, instead of scanning the other side.
-    pub fn may_look_up(&self, cx: &ExecContext<'_>) -> bool {
+    pub(crate) fn may_look_up(&self, cx: &ExecContext<'_>) -> bool {
         [(0, 1), (1, 0)].into_iter().any(|(scanned, other)| {
             let is_filtered = &mut |plan: &Plan| matches!(&plan.node, Node::Scan(scan) if scan.filter.is_some() || !scan.ranges.is_empty());
             let lookup = KeyLookup::find(self.sides[scanned], &self.keys[scanned], false, &cx.catalog);

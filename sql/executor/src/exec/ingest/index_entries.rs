@@ -74,7 +74,7 @@ impl IndexEntries {
     }
 
     /// The ascending entries. The batch is empty if they are sorted with the others instead.
-    pub fn take_ascending(&mut self) -> Result<Vec<(Key, Bytes)>> {
+    pub(crate) fn take_ascending(&mut self) -> Result<Vec<(Key, Bytes)>> {
         if std::mem::take(&mut self.unordered) * ASCENDING_MAJORITY > self.positions.len() {
             self.sort_ascending()?;
         }

@@ -74,7 +74,7 @@ pub(super) struct HeldRows {
 
 impl HeldRows {
     /// `None`: loads of this table are not ingested. The records of a published table are stored beside intents.
-    pub fn for_table(writer: &TableWriter, cx: &ExecContext<'_>) -> Option<Self> {
+    pub(crate) fn for_table(writer: &TableWriter, cx: &ExecContext<'_>) -> Option<Self> {
         (is_ingestible(&writer.relation) && !writer.has_companions() && matches!(writer.recorder(cx), Ok(None))).then(HeldRows::default)
     }
 

@@ -67,7 +67,7 @@ impl Unused {
     }
 
     /// For an UPDATE or DELETE that writes row by row. `is_ignored`: whether the triggers do without the column of this name.
-    pub fn of_row_writer(plan: &Plan, is_ignored: impl Fn(&str) -> bool) -> Option<Arc<Unused>> {
+    pub(crate) fn of_row_writer(plan: &Plan, is_ignored: impl Fn(&str) -> bool) -> Option<Arc<Unused>> {
         let (table, unused) = match &plan.node {
             Node::Update(update) => {
                 let table = update.table.table()?;
@@ -89,7 +89,7 @@ impl Unused {
     }
 
     /// The columns that the table's indexes, checks and generated columns read.
-    pub fn used_by_writer(table: &TableDescriptor, checks: &RowChecks) -> BTreeSet<u32> {
+    pub(crate) fn used_by_writer(table: &TableDescriptor, checks: &RowChecks) -> BTreeSet<u32> {
         let used = table.kept_indexes().flat_map(|index| index_columns(table, index)).collect();
         let mut flow = Flow { storage: table.storage_id, used, outer: BTreeSet::new() };
         let exprs = checks.generated.iter().map(|(_, expr)| expr).chain(checks.predicates.iter().map(|(_, expr)| expr));

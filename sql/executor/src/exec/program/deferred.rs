@@ -48,7 +48,7 @@ impl GatewayRun {
     }
 
     /// Those that [`Self::passes`] reads.
-    pub fn filter_columns(&self) -> Columns {
+    pub(crate) fn filter_columns(&self) -> Columns {
         match (&self.0.sieve, &self.0.filter) {
             (Some(sieve), _) => sieve.columns(),
             (None, Some(_)) => self.columns(),

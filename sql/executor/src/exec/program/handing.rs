@@ -42,7 +42,7 @@ impl Handing {
     }
 
     /// Adds a row, which is empty then.
-    pub fn push_row(&mut self, row: &mut Vec<Datum>) {
+    pub(crate) fn push_row(&mut self, row: &mut Vec<Datum>) {
         self.count += 1;
         self.bytes += value::row_size(row) as u64;
         self.rows.datums.append(row);

@@ -6,7 +6,7 @@ use crate::types::other::language::object_name;
 use crate::types::{DataType, Datum, own};
 
 /// Whether the top node of an expression is such a call.
-pub fn needs_catalog(expr: &Expr, session: &SessionView) -> bool {
+pub(crate) fn needs_catalog(expr: &Expr, session: &SessionView) -> bool {
     let (Expr::Call { function, .. } | Expr::AnyAll { function, .. }) = expr else { return false };
     let function = function.0;
     if let (Some(ty @ (DataType::REGCONFIG | DataType::REGDICTIONARY)), Expr::Call { args, .. }) = (function.args.first().copied(), expr) {

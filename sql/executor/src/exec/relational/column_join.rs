@@ -100,7 +100,7 @@ impl ColumnJoin {
     }
 
     /// The same for a part of large inputs, however few its rows are.
-    pub async fn build_large(
+    pub(crate) async fn build_large(
         join: &Join<'_>,
         right: &mut dyn Operator,
         order: Order,

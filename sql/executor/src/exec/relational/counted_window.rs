@@ -33,7 +33,7 @@ fn is_parameter(expr: &Expr) -> bool {
 }
 
 /// Whether an argument or the start of a frame is a parameter.
-pub fn have_parameters(calls: &[WindowCall]) -> bool {
+pub(crate) fn have_parameters(calls: &[WindowCall]) -> bool {
     let starts_by_one = |call: &WindowCall| matches!(&call.frame.start, FrameBound::Preceding(rows) if is_parameter(rows));
     calls.iter().any(|call| call.args.iter().any(is_parameter) || starts_by_one(call))
 }

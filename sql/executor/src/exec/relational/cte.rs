@@ -102,7 +102,7 @@ pub(crate) async fn finish(cte: usize, cx: &mut ExecContext<'_>) -> Result<()> {
 
 /// Runs the writing CTEs to their end that `plan` reads, directly or through other CTEs. An INSERT does so first: it reads the unique keys of a whole
 /// batch at once, and a CTE must not change them before the batch is written.
-pub async fn finish_writers_read_by(plan: &Plan, cx: &mut ExecContext<'_>) -> Result<()> {
+pub(crate) async fn finish_writers_read_by(plan: &Plan, cx: &mut ExecContext<'_>) -> Result<()> {
     fn add_read(plan: &Plan, read: &mut Vec<usize>) {
         walk::any_node(plan, &mut |node| {
             if let Node::CteScan { cte } = &node.node

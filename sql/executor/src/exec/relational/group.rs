@@ -126,7 +126,7 @@ impl GroupSpec<'_> {
     }
 
     /// Whether groups can be fed from columns: calls get rows, and nothing has to be asked for.
-    pub fn takes_columns(&self) -> bool {
+    pub(crate) fn takes_columns(&self) -> bool {
         self.calls.iter().all(CallSpec::takes_rows) && self.exprs.iter().all(|expr| is_plain(expr))
     }
 
@@ -176,17 +176,17 @@ impl CallSpec {
     }
 
     /// Whether its accumulator gets all rows as they come, and keeps little of them.
-    pub fn is_direct(&self) -> bool {
+    pub(crate) fn is_direct(&self) -> bool {
         !self.collects && !self.distinct && self.order.is_empty()
     }
 
     /// Whether it takes rows, and no partial states.
-    pub fn takes_rows(&self) -> bool {
+    pub(crate) fn takes_rows(&self) -> bool {
         !self.merges
     }
 
     /// Says that rows come in the order that it wants, from which its own keys are left out.
-    pub fn take_in_order(&mut self) {
+    pub(crate) fn take_in_order(&mut self) {
         self.is_in_order = true;
     }
 
@@ -253,7 +253,7 @@ impl CallSpec {
     }
 
     /// The partial state.
-    pub fn finish_partial(&self, mut state: CallState) -> Result<Vec<Datum>> {
+    pub(crate) fn finish_partial(&self, mut state: CallState) -> Result<Vec<Datum>> {
         self.settle(&mut state)?;
         state.accumulator.partial()
     }
@@ -271,7 +271,7 @@ impl Groups {
         Groups { keys: value::KeyMap::new(width), states: Vec::new() }
     }
     /// With one group that has been going on.
-    pub fn going_on(key: &[Datum], states: Vec<CallState>) -> Self {
+    pub(crate) fn going_on(key: &[Datum], states: Vec<CallState>) -> Self {
         let mut groups = Groups { states, ..Groups::new(key.len()) };
         groups.keys.add(value::hash_row(key, 0), key);
         groups
@@ -310,7 +310,7 @@ impl Groups {
     }
     /// What a call without DISTINCT has of a group, for one who feeds columns. Calls are counted through all groups.
     #[inline]
-    pub fn accumulator(&mut self, slot: usize) -> &mut dyn Accumulator {
+    pub(crate) fn accumulator(&mut self, slot: usize) -> &mut dyn Accumulator {
         &mut *self.states[slot].accumulator
     }
     /// Feeds a call one row by its order keys and arguments, counted as before. Answers bytes newly held.

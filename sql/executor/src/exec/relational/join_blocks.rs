@@ -33,12 +33,12 @@ impl Blocks {
     }
 
     /// Whether the current left row had a partner in an earlier block.
-    pub fn was_matched(&self) -> bool {
+    pub(crate) fn was_matched(&self) -> bool {
         self.matched[self.position / 64] >> (self.position % 64) & 1 == 1
     }
 
     /// Moves on to the next left row.
-    pub fn finish_row(&mut self, is_matched: bool) {
+    pub(crate) fn finish_row(&mut self, is_matched: bool) {
         self.matched[self.position / 64] |= u64::from(is_matched) << (self.position % 64);
         self.position += 1;
     }

@@ -13,7 +13,7 @@ use crate::plan::node::{Node, Plan};
 use crate::types::{DataType, Datum};
 
 /// A row count: NULL is no limit.
-pub async fn count_of(expr: &Expr, cx: &mut ExecContext<'_>) -> Result<Option<u64>> {
+pub(crate) async fn count_of(expr: &Expr, cx: &mut ExecContext<'_>) -> Result<Option<u64>> {
     let negative = || SqlError::new(SqlState::INVALID_ROW_COUNT_IN_LIMIT, "LIMIT must not be negative");
     match subquery::eval_suspending(expr, &[], cx).await? {
         Datum::Null => Ok(None),

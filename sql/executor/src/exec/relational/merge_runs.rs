@@ -124,7 +124,7 @@ impl Merge {
     }
 
     /// Appends the next row without its first `skipped` datums. `false`: there is none.
-    pub fn next_into(&mut self, skipped: usize, out: &mut Vec<Datum>) -> Result<bool> {
+    pub(crate) fn next_into(&mut self, skipped: usize, out: &mut Vec<Datum>) -> Result<bool> {
         let Some(first) = self.heap.first().copied() else { return Ok(false) };
         let head = &mut self.heads[first];
         head.take(skipped, out);

@@ -6,7 +6,7 @@ use crate::exec::value;
 use crate::types::Datum;
 
 /// Parts of one split.
-pub const PARTITIONS: usize = 16;
+pub(crate) const PARTITIONS: usize = 16;
 /// How often a join or a set operation splits its rows. Among 16⁶ parts, one that is still too large has rows of one key.
 pub const LEVELS_MAX: u32 = 6;
 
@@ -31,7 +31,7 @@ impl Partitions {
     }
 
     /// The same for a row that `encode` writes.
-    pub fn push_with(&mut self, hash: u64, encode: impl FnOnce(&mut Vec<u8>)) -> Result<()> {
+    pub(crate) fn push_with(&mut self, hash: u64, encode: impl FnOnce(&mut Vec<u8>)) -> Result<()> {
         let part = part_of(hash, self.level);
         let writer = match &mut self.writers[part] {
             Some(writer) => writer,

@@ -120,7 +120,7 @@ fn is_worth(aggregate: &Aggregate, classes: &[Class], memory: usize) -> bool {
 }
 
 /// Whether an aggregation may be done in this way.
-pub fn may_be_presorted(aggregate: &Aggregate) -> bool {
+pub(crate) fn may_be_presorted(aggregate: &Aggregate) -> bool {
     classes(aggregate).is_some()
 }
 

@@ -17,7 +17,7 @@ use crate::plan::node::{Node, Plan, SortKey, WindowCall};
 use crate::types::{DataType, Datum};
 
 /// Whether all calls are of this kind. (Blanks at the end of a `char` may make two texts one rank.)
-pub fn are_ranks(partition: &[Expr], order: &[SortKey], calls: &[WindowCall]) -> bool {
+pub(crate) fn are_ranks(partition: &[Expr], order: &[SortKey], calls: &[WindowCall]) -> bool {
     let is_rank = |call: &WindowCall| {
         matches!(call.function.0.name, "row_number" | "rank" | "dense_rank") && call.args.is_empty() && call.filter.is_none()
     };

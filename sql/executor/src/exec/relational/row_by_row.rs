@@ -44,12 +44,12 @@ fn calls(plan: &Plan) -> Vec<Call> {
 }
 
 /// Whether a node yields one row at most for each batch of one row that it gets.
-pub fn passes_rows(plan: &Plan) -> bool {
+pub(crate) fn passes_rows(plan: &Plan) -> bool {
     matches!(plan.node, Node::Project { .. } | Node::Filter { .. } | Node::Limit { .. } | Node::Append { .. })
 }
 
 /// Whether a node and the chain below it call the same sequence.
-pub fn must_interleave(plan: &Plan) -> bool {
+pub(crate) fn must_interleave(plan: &Plan) -> bool {
     fn is_called_below(plan: &Plan, above: &[Call]) -> bool {
         walk::inputs(plan).into_iter().any(|(input, _)| {
             let streams = passes_rows(input) || matches!(input.node, Node::Values { .. });

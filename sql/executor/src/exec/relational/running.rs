@@ -126,7 +126,7 @@ impl Way {
 }
 
 /// Whether all calls of a window are of this kind. Rows do not wait for later ones and for the end of their peers at once.
-pub fn are_running(order: &[SortKey], calls: &[WindowCall]) -> bool {
+pub(crate) fn are_running(order: &[SortKey], calls: &[WindowCall]) -> bool {
     let ways: Option<Vec<Way>> = calls.iter().map(|call| Way::of(call, !order.is_empty())).collect();
     ways.is_some_and(|ways| !ways.iter().any(|way| matches!(way, Way::Lead(_))) || !ways.iter().any(|way| way.ends_at(End::Peers)))
 }

@@ -79,17 +79,17 @@ impl Order {
 }
 
 /// Compares two rows by their leading keys.
-pub fn compare_orders(orders: &[Order], a: &[Datum], b: &[Datum]) -> Ordering {
+pub(crate) fn compare_orders(orders: &[Order], a: &[Datum], b: &[Datum]) -> Ordering {
     orders.iter().zip(a.iter().zip(b)).map(|(o, (x, y))| o.compare(x, y)).find(|o| o.is_ne()).unwrap_or(Ordering::Equal)
 }
 
 /// Compares computed keys.
-pub fn compare_keys(keys: &[SortKey], a: &[Datum], b: &[Datum]) -> Ordering {
+pub(crate) fn compare_keys(keys: &[SortKey], a: &[Datum], b: &[Datum]) -> Ordering {
     keys.iter().zip(a.iter().zip(b)).map(|(k, (x, y))| Order::of(k).compare(x, y)).find(|o| o.is_ne()).unwrap_or(Ordering::Equal)
 }
 
 /// The keys of a row.
-pub async fn key_exprs(keys: &[SortKey], row: &[Datum], cx: &mut ExecContext<'_>) -> Result<Vec<Datum>> {
+pub(crate) async fn key_exprs(keys: &[SortKey], row: &[Datum], cx: &mut ExecContext<'_>) -> Result<Vec<Datum>> {
     let mut out = Vec::with_capacity(keys.len());
     for key in keys {
         out.push(subquery::eval_suspending(&key.expr, row, cx).await?);
@@ -137,7 +137,7 @@ impl Sorter {
     }
 
     /// Adds rows in columns.
-    pub fn push_columns(&mut self, batch: &ColumnBatch) -> Result<()> {
+    pub(crate) fn push_columns(&mut self, batch: &ColumnBatch) -> Result<()> {
         // Most rows are out by their first key, which need not be copied for that.
         let rows = match (&self.worst, batch.slots.first(), self.orders.first()) {
             (Some(worst), Some(slot), Some(order)) => not_behind(slot, batch.len, &worst[0], order),

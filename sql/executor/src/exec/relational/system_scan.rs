@@ -88,7 +88,7 @@ impl Operator for SystemScan {
 }
 
 /// Whether a plan reads the column from a system table, so that [`Operator::narrow`] may spare it something.
-pub fn reads_system_column(plan: &Plan, column: usize) -> bool {
+pub(crate) fn reads_system_column(plan: &Plan, column: usize) -> bool {
     match &plan.node {
         Node::SystemScan { .. } => true,
         Node::Filter { input, .. } => reads_system_column(input, column),

@@ -145,7 +145,7 @@ impl WholeTable {
     }
 
     /// Takes left rows that come before those which the left side has yet to give.
-    pub fn begin_with(&mut self, left: Batch) {
+    pub(crate) fn begin_with(&mut self, left: Batch) {
         self.ahead.push_back(left);
     }
 

@@ -57,7 +57,7 @@ pub fn forget_keys(left: &Plan, key: &Expr, cx: &mut ExecContext<'_>) {
 /// Tells the scan that a join's left key comes from which values the right side has. `left`: the side that has not begun, `joined`: rows of the join, as the planner thinks.
 ///
 /// On a single node this is not worth it: its rows are looked at where they are, and a look at the join's table is quicker than one at a list.
-pub fn tell_keys(left: &Plan, key: &Expr, joined: f64, keys: Vec<Datum>, cx: &mut ExecContext<'_>) {
+pub(crate) fn tell_keys(left: &Plan, key: &Expr, joined: f64, keys: Vec<Datum>, cx: &mut ExecContext<'_>) {
     let Expr::Column { ordinal, ty } = *key else { return };
     let Some((scan, column)) = origin(left, ordinal) else { return };
     let is_far = cx.kv.node_count() >= JOIN_FILTER_NODES.lowered_if(cfg!(test)).get();

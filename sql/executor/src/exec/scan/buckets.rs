@@ -91,7 +91,7 @@ impl IndexLayout {
     }
 
     /// The bytes that all keys of the index begin with. Those of a co-located one share them with other indexes.
-    pub fn common_prefix(&self) -> &[u8] {
+    pub(crate) fn common_prefix(&self) -> &[u8] {
         if self.has_buckets() { &self.prefix[..AREA_PREFIX_BYTES] } else { self.prefix_without_shard() }
     }
 

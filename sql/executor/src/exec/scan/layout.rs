@@ -222,7 +222,7 @@ impl IndexLayout {
     }
 
     /// Whether the key of this row stands for itself: unique and without NULL.
-    pub fn is_arbiter(&self, row: &[Datum]) -> bool {
+    pub(crate) fn is_arbiter(&self, row: &[Datum]) -> bool {
         self.primary || self.unique && (self.nulls_equal || !self.keys.iter().any(|k| matches!(row[k.ordinal], Datum::Null)))
     }
 
@@ -250,7 +250,7 @@ impl IndexLayout {
     }
 
     /// The keys of a row's entries in an inverted index, each term's once.
-    pub fn term_keys(&self, row: &[Datum]) -> Result<Vec<Bytes>> {
+    pub(crate) fn term_keys(&self, row: &[Datum]) -> Result<Vec<Bytes>> {
         let (mut before, mut behind) = (self.prefix.clone(), Vec::new());
         for part in &self.keys {
             value::encode_key(&row[part.ordinal], part.ty, part.descending, part.nulls_first, &mut before)?;
@@ -279,7 +279,7 @@ impl IndexLayout {
     }
 
     /// The key of the row that an entry points to. `reader` reads the columns of `primary`. `None`: the entry cannot be decoded.
-    pub fn row_of_entry(&self, (key, value): (&[u8], &[u8]), reader: &EntryReader, primary: &IndexLayout) -> Option<Bytes> {
+    pub(crate) fn row_of_entry(&self, (key, value): (&[u8], &[u8]), reader: &EntryReader, primary: &IndexLayout) -> Option<Bytes> {
         if self.terms.is_empty() {
             let mut values = Vec::with_capacity(reader.width);
             reader.read(key, value, &mut values).ok()?;
@@ -295,7 +295,7 @@ impl IndexLayout {
     }
 
     /// The key of the entry whose key columns have these values (in key order, none NULL), for a unique index.
-    pub fn key_of_values(&self, values: &[Datum]) -> Result<Bytes> {
+    pub(crate) fn key_of_values(&self, values: &[Datum]) -> Result<Bytes> {
         let mut key = self.prefix.clone();
         for (part, datum) in self.keys.iter().zip(values) {
             part.encode(datum, &mut key)?;
@@ -331,7 +331,7 @@ impl IndexLayout {
     }
 
     /// Appends the value of a row's entry.
-    pub fn put_value(&self, row: &[Datum], out: &mut Vec<u8>) {
+    pub(crate) fn put_value(&self, row: &[Datum], out: &mut Vec<u8>) {
         *out = self.written(row, value::RowWriter::behind(std::mem::take(out)));
     }
 
@@ -465,7 +465,7 @@ impl EntryReader {
     }
 
     /// Appends the columns of an entry to `out`, each to its own. After an error they are of different length.
-    pub fn read_into(&self, key: &[u8], entry: &[u8], out: &mut [Builder]) -> Result<()> {
+    pub(crate) fn read_into(&self, key: &[u8], entry: &[u8], out: &mut [Builder]) -> Result<()> {
         if !self.reads_once() {
             let mut row = Vec::with_capacity(self.width);
             self.read(key, entry, &mut row)?;

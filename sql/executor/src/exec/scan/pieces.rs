@@ -69,7 +69,7 @@ impl Pieces {
     }
 
     /// The buckets of a co-located index. `None`: they are to be read one by one.
-    pub fn of_buckets(stretches: &[Stretch], cx: &ExecContext<'_>) -> Option<Pieces> {
+    pub(crate) fn of_buckets(stretches: &[Stretch], cx: &ExecContext<'_>) -> Option<Pieces> {
         let tasks = cx.txn.scan_tasks();
         (tasks > 1).then(|| Pieces { tasks, ..Pieces::of_ranges(stretches) })
     }

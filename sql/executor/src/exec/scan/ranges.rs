@@ -23,7 +23,7 @@ pub enum Stretch {
 
 impl Stretch {
     /// Its keys.
-    pub fn into_span(self) -> Span {
+    pub(crate) fn into_span(self) -> Span {
         match self {
             Stretch::Span(span) => span,
             Stretch::Point(key) => Span::point(key),

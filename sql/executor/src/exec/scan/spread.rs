@@ -10,7 +10,7 @@ use crate::error::Result;
 use crate::exec::context::ExecContext;
 
 /// Parts that are asked for in one round. A stretch is cut into no more than these.
-pub const PARTS_AT_ONCE: usize = 128;
+pub(crate) const PARTS_AT_ONCE: usize = 128;
 
 /// Whether another node leads some of these stretches, and it may take more than one request to read them. Points without a program are one request anyway.
 pub fn is_worth_it(stretches: &[Stretch], has_program: bool, cx: &ExecContext<'_>) -> bool {

@@ -33,7 +33,7 @@ impl PageFormat {
         Scan { span, limit_rows: rows.min(WRITTEN_PAGE_ROWS.get()), ..self.template.clone() }
     }
 
-    pub fn has_large_values(&self, value: &Bytes) -> bool {
+    pub(crate) fn has_large_values(&self, value: &Bytes) -> bool {
         if self.template.program.is_some() { deferred_row(value).is_some() } else { has_references(value) }
     }
 

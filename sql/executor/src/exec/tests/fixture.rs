@@ -212,12 +212,12 @@ impl Fixture {
     }
 
     /// Runs a plan in a transaction that stays open.
-    pub async fn run_in(&self, txn: &mut Txn, autocommit: bool, plan: Plan) -> Result<(Vec<Vec<Datum>>, u64)> {
+    pub(crate) async fn run_in(&self, txn: &mut Txn, autocommit: bool, plan: Plan) -> Result<(Vec<Vec<Datum>>, u64)> {
         self.execute(txn, autocommit, open(&Arc::new(plan))).await
     }
 
     /// Runs the operator of a plan over inputs of its own.
-    pub async fn operate(&self, plan: Plan, root: Box<dyn Operator>) -> Result<Vec<Vec<Datum>>> {
+    pub(crate) async fn operate(&self, plan: Plan, root: Box<dyn Operator>) -> Result<Vec<Vec<Datum>>> {
         let (plan, state) = (Arc::new(plan), ExecState::default());
         let compiled = Arc::new(crate::exec::CompiledPlan::for_operators(&plan));
         let operators = Some(Box::new(crate::exec::Operators { plan, root, state, begun: true, finished: None }));
@@ -344,7 +344,7 @@ pub fn scan(table: &Arc<RelationDescriptor>, index: u32, ranges: Vec<IndexRange>
     }
 }
 
-pub fn scan_plan(scan: Scan) -> Plan {
+pub(crate) fn scan_plan(scan: Scan) -> Plan {
     let table = scan.table.table().expect("a table");
     let types: Vec<DataType> = scan.columns.iter().map(|id| table.column(*id).expect("a column").ty).collect();
     plan(Node::Scan(Box::new(scan)), &types)

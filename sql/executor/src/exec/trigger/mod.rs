@@ -113,7 +113,7 @@ impl TransactionTriggers {
     }
 
     /// Whether any event is deferred.
-    pub fn has_deferred(&self) -> bool {
+    pub(crate) fn has_deferred(&self) -> bool {
         !self.deferred.is_empty()
     }
 

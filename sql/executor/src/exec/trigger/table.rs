@@ -74,7 +74,7 @@ impl Holder {
     }
 
     /// Whether it has a BEFORE ROW trigger for the event.
-    pub fn has_before_row(&self, event: TriggerEvent) -> bool {
+    pub(crate) fn has_before_row(&self, event: TriggerEvent) -> bool {
         self.triggers(TriggerTiming::Before, event, true).next().is_some()
     }
 
@@ -87,7 +87,7 @@ impl Holder {
     }
 
     /// Queues the AFTER ROW triggers for a row that was written.
-    pub async fn after_row(
+    pub(crate) async fn after_row(
         &self,
         event: TriggerEvent,
         old: Option<&[Datum]>,
@@ -134,7 +134,7 @@ impl TableTriggers {
     }
 
     /// Whether the triggers of a row depend on the number of its partition.
-    pub fn differ_by_partition(&self) -> bool {
+    pub(crate) fn differ_by_partition(&self) -> bool {
         self.only.is_none() && self.table.triggers.in_partitions
     }
 
@@ -154,7 +154,7 @@ impl TableTriggers {
     }
 
     /// Fires the BEFORE STATEMENT triggers, unless the statement has fired them for another of its targets.
-    pub async fn before_statement(&self, event: TriggerEvent, cx: &mut ExecContext<'_>) -> Result<()> {
+    pub(crate) async fn before_statement(&self, event: TriggerEvent, cx: &mut ExecContext<'_>) -> Result<()> {
         let relation = &self.named.relation;
         let mut triggers = self.named.triggers(TriggerTiming::Before, event, false).peekable();
         if triggers.peek().is_none() || cx.state.triggers.begun.contains(&(relation.id, event)) {
@@ -171,7 +171,7 @@ impl TableTriggers {
     }
 
     /// Queues the AFTER STATEMENT triggers.
-    pub async fn after_statement(&self, event: TriggerEvent, cx: &mut ExecContext<'_>) -> Result<()> {
+    pub(crate) async fn after_statement(&self, event: TriggerEvent, cx: &mut ExecContext<'_>) -> Result<()> {
         for trigger in self.named.triggers(TriggerTiming::After, event, false) {
             let firing = Firing { relation: &self.named.relation, trigger, event, old: None, new: None };
             if firing.is_due(cx).await? {
@@ -182,7 +182,7 @@ impl TableTriggers {
     }
 
     /// Fires the BEFORE ROW triggers of a table, or the INSTEAD OF triggers of a view. Each gets `new` as the one before has left it.
-    pub async fn before_row<'h>(
+    pub(crate) async fn before_row<'h>(
         &self,
         holder: &'h Holder,
         event: TriggerEvent,

@@ -95,7 +95,7 @@ impl DoubleDouble {
     }
 
     /// sin(x) / x, for x up to π/2.
-    pub fn sinc(self) -> Self {
+    pub(crate) fn sinc(self) -> Self {
         (1..=17).rev().fold(Self::from(1.0), |sum, n| -(sum * self * self) / f64::from(2 * n * (2 * n + 1)) + 1.0)
     }
 }

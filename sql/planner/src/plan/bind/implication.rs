@@ -77,7 +77,7 @@ impl Condition {
     ///
     /// # Errors
     /// The statement is cancelled.
-    pub fn implies(&self, needed: &Condition, by_bytes: bool) -> Result<bool> {
+    pub(crate) fn implies(&self, needed: &Condition, by_bytes: bool) -> Result<bool> {
         cancel::check()?;
         Ok(match (self, needed) {
             (_, Condition::All(all)) => !has(all, false, |needed| self.implies(needed, by_bytes))?,

@@ -23,7 +23,7 @@ pub(super) struct Once {
 }
 
 /// The first slot that nothing in the expression refers to.
-pub fn first_free_slot(expr: &Expr) -> usize {
+pub(crate) fn first_free_slot(expr: &Expr) -> usize {
     let mut free = if let Expr::Bound { slot, .. } = expr { slot + 1 } else { 0 };
     children(expr, &mut |child| free = free.max(first_free_slot(child)));
     free
@@ -43,7 +43,7 @@ impl Once {
     }
 
     /// Shares small operands too, so that a comparison inside the construct equals no expression of the statement.
-    pub fn hiding_operands(self, hides_operands: bool) -> Self {
+    pub(crate) fn hiding_operands(self, hides_operands: bool) -> Self {
         Once { hides_operands, ..self }
     }
 

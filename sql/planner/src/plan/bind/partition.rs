@@ -31,7 +31,7 @@ pub fn is_one_of(number: Expr, numbers: &[i32]) -> Option<Expr> {
 }
 
 /// `ONLY t`: a partitioned table has no rows but those of its partitions.
-pub fn with_inheritance(rel: Rel, entry: Option<&RelEntry>, inheritance: Option<&ast::TableInheritance>) -> Rel {
+pub(crate) fn with_inheritance(rel: Rel, entry: Option<&RelEntry>, inheritance: Option<&ast::TableInheritance>) -> Rel {
     let divided = || entry.and_then(|e| e.table.as_ref()).is_some_and(|(table, _)| is_divided(table));
     if !matches!(inheritance, Some(ast::TableInheritance::Only { .. })) || !divided() {
         return rel;

@@ -37,7 +37,7 @@ impl Call {
     }
 
     /// The arguments as the executor takes them.
-    pub fn into_args(self) -> Vec<Expr> {
+    pub(crate) fn into_args(self) -> Vec<Expr> {
         std::iter::once(self.callee.to_expr()).chain(self.args).collect()
     }
 }

@@ -41,7 +41,7 @@ pub(super) enum Key {
 }
 
 impl Key {
-    pub fn own_expr(&mut self) -> Option<&mut Expr> {
+    pub(crate) fn own_expr(&mut self) -> Option<&mut Expr> {
         match self {
             Key::Item(_) => None,
             Key::Own(expr) => Some(expr),

@@ -115,7 +115,7 @@ impl Target {
     }
 
     /// The locks on the views that the table is written through.
-    pub fn view_locks(&self) -> impl Iterator<Item = object_locks::Target> {
+    pub(crate) fn view_locks(&self) -> impl Iterator<Item = object_locks::Target> {
         self.levels.iter().map(|level| object_locks::Target::written(level.view.id, false, false))
     }
 
@@ -125,7 +125,7 @@ impl Target {
     }
 
     /// Whether the rows of the table's heirs are left alone. ONLY before a view says nothing.
-    pub fn is_only(&self, inheritance: Option<&ast::TableInheritance>) -> bool {
+    pub(crate) fn is_only(&self, inheritance: Option<&ast::TableInheritance>) -> bool {
         self.levels.last().map_or_else(|| is_only(inheritance), |level| level.only)
     }
 
@@ -176,7 +176,7 @@ impl Target {
     }
 
     /// Refuses a new row when a view has a default for a column that it computes.
-    pub fn refuse_computed_defaults(&self) -> Result<()> {
+    pub(crate) fn refuse_computed_defaults(&self) -> Result<()> {
         for level in &self.levels {
             let computed =
                 columns(&level.view).iter().zip(&level.columns).find(|(column, (_, own))| own.is_none() && column.default.is_some());
@@ -188,7 +188,7 @@ impl Target {
     }
 
     /// The table with its columns named as the statement names them, and the defaults that the views have; what it cannot name has no name.
-    pub fn as_named(&self, table: &TableDescriptor) -> TableDescriptor {
+    pub(crate) fn as_named(&self, table: &TableDescriptor) -> TableDescriptor {
         let mut out = table.clone();
         if self.is_view() {
             let columns = self.columns();
@@ -209,7 +209,7 @@ impl Target {
     }
 
     /// The same for SET, where DEFAULT is the default that the named relation itself has.
-    pub fn as_updated(&self, table: &TableDescriptor) -> TableDescriptor {
+    pub(crate) fn as_updated(&self, table: &TableDescriptor) -> TableDescriptor {
         let mut out = self.as_named(table);
         if self.is_view() {
             let named = columns(self.named());
@@ -221,7 +221,7 @@ impl Target {
     }
 
     /// The first column of the named view that cannot be written: its position, and its name.
-    pub fn first_computed(&self) -> Option<(usize, String)> {
+    pub(crate) fn first_computed(&self) -> Option<(usize, String)> {
         let writable = self.columns();
         let names = self.levels.first()?.columns.iter().map(|(name, _)| name.clone());
         names.enumerate().find(|(_, name)| writable.iter().all(|(shown, _)| shown != name))

@@ -84,7 +84,7 @@ pub fn resolve(rel: &mut Rel, finished: &mut Finished, cx: &PlanContext<'_>) -> 
 }
 
 /// The collations of a query's output columns, by name.
-pub fn of_output(bound: &Bound, finished: &mut Finished, cx: &PlanContext<'_>) -> Result<Vec<Option<String>>> {
+pub(crate) fn of_output(bound: &Bound, finished: &mut Finished, cx: &PlanContext<'_>) -> Result<Vec<Option<String>>> {
     let pass = Pass::over(&bound.rel, &finished.subqueries, &mut finished.cols, cx);
     let of = |(id, column): &(ColId, String)| {
         let collated = pass.of_column(*id).determined(|_, _| {
@@ -103,12 +103,12 @@ pub fn of_output(bound: &Bound, finished: &mut Finished, cx: &PlanContext<'_>) -
 }
 
 /// Whether a statement yields values that have collations, or rows that may hold such.
-pub fn has_collatable_output(bound: &Bound, cols: &[ColInfo]) -> bool {
+pub(crate) fn has_collatable_output(bound: &Bound, cols: &[ColInfo]) -> bool {
     bound.output.iter().map(|(id, _)| scalar_type(cols[*id].ty)).any(|ty| is_collatable(ty) || ty == DataType::RECORD)
 }
 
 /// The collations of a statement's output columns, for the records of procedural code.
-pub fn of_result(bound: &Bound, finished: &mut Finished, cx: &PlanContext<'_>) -> Vec<OutputCollation> {
+pub(crate) fn of_result(bound: &Bound, finished: &mut Finished, cx: &PlanContext<'_>) -> Vec<OutputCollation> {
     let pass = Pass::over(&bound.rel, &finished.subqueries, &mut finished.cols, cx);
     let name = |collated: &Collated| collated.name.as_deref().filter(|_| collated.conflict.is_none()).map(str::to_owned);
     let of = |(id, _): &(ColId, String)| {

@@ -17,7 +17,7 @@ use crate::types::{Array, DataType, Datum, Other};
 use crate::value;
 
 /// `GREATEST`, `LEAST`: NULLs are left out.
-pub fn min_max(args: &[Expr], greatest: bool, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum> {
+pub(crate) fn min_max(args: &[Expr], greatest: bool, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum> {
     let wanted = if greatest { Ordering::Greater } else { Ordering::Less };
     let mut best = Datum::Null;
     for arg in args {
@@ -56,7 +56,7 @@ fn fold<'d>(
 }
 
 /// `left op ANY/ALL (array)`
-pub fn any_all(left: &Expr, array: &Expr, function: &'static FunctionDef, all: bool, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum> {
+pub(crate) fn any_all(left: &Expr, array: &Expr, function: &'static FunctionDef, all: bool, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum> {
     let left = eval(left, row, cx)?;
     let same_for_all = matches!(array, Expr::Const { .. } | Expr::Param { .. });
     match eval(array, row, cx)? {
@@ -76,7 +76,7 @@ pub fn array(elements: &[Expr], element: DataType, nested: bool, row: &[Datum], 
 }
 
 /// An array of one dimension over values, or, of arrays, of one dimension more.
-pub fn array_from(values: Vec<Datum>, element: DataType, nested: bool) -> Result<Datum> {
+pub(crate) fn array_from(values: Vec<Datum>, element: DataType, nested: bool) -> Result<Datum> {
     if !nested {
         let dims = if values.is_empty() { Vec::new() } else { vec![(values.len() as i32, 1)] };
         return limits::checked(Datum::Array(Arc::new(Array { element, dims, elements: values })));
@@ -209,7 +209,7 @@ pub fn remembered(expr: &Expr, cx: &mut EvalCx<'_>, call: impl FnOnce(&mut EvalC
 }
 
 /// A call that the executor makes; its value is in a slot, or asked for.
-pub fn executor_call(expr: &Expr, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum> {
+pub(crate) fn executor_call(expr: &Expr, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum> {
     let Expr::ExecutorCall { function, args, .. } = expr else { return Err(SqlError::internal("not an executor call")) };
     let slot = slot_id(expr) ^ cx.slot_salt;
     if let Some(Slot::Value(value)) = cx.slot(slot) {

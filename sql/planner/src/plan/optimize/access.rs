@@ -131,7 +131,7 @@ pub(super) struct Path {
 
 impl Path {
     /// A way through an inverted index that finds `scanned` rows. The table may be read instead, so it answers no condition for certain.
-    pub fn of_search(index: u32, partitions: &Partitions, search: Found, scanned: f64) -> Path {
+    pub(crate) fn of_search(index: u32, partitions: &Partitions, search: Found, scanned: f64) -> Path {
         Path {
             index,
             partitions: partitions.clone(),

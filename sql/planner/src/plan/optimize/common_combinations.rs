@@ -62,13 +62,13 @@ impl Estimates<'_> {
     }
 
     /// The share of rows that pass all clauses.
-    pub fn conjunction_by_combinations(&self, statistics: &ObjectStatistics, clauses: &[Clause<'_>]) -> f64 {
+    pub(crate) fn conjunction_by_combinations(&self, statistics: &ObjectStatistics, clauses: &[Clause<'_>]) -> f64 {
         let passes = clauses.iter().fold(vec![true; statistics.common.len()], |so_far, clause| merged(&so_far, &clause.passes, true));
         corrected(statistics, &passes, clauses.iter().map(|clause| self.independent(clause.expr)).product())
     }
 
     /// The share of rows that pass any clause. Each one adds its rows, less those that it has in common with the clauses before it.
-    pub fn disjunction_by_combinations(&self, statistics: &ObjectStatistics, clauses: &[Clause<'_>]) -> f64 {
+    pub(crate) fn disjunction_by_combinations(&self, statistics: &ObjectStatistics, clauses: &[Clause<'_>]) -> f64 {
         let (mut share, mut independent, mut passes) = (0.0f64, 0.0, vec![false; statistics.common.len()]);
         for clause in clauses {
             let alone = self.independent(clause.expr);

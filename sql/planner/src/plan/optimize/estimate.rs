@@ -92,7 +92,7 @@ impl<'a> Estimates<'a> {
 
     /// The share of pairs of rows of two relations that are equal in all of `pairs`. `left` and `right`: rows of the relations, for columns of which
     /// nothing is known.
-    pub fn equal_pairs<'e>(&self, pairs: impl Iterator<Item = (&'e Expr, &'e Expr)>, left: f64, right: f64) -> f64 {
+    pub(crate) fn equal_pairs<'e>(&self, pairs: impl Iterator<Item = (&'e Expr, &'e Expr)>, left: f64, right: f64) -> f64 {
         // Two equalities of one column say no more than the sharper one: the other follows from what is equal elsewhere.
         let mut by_column: FxHashMap<Option<ColId>, f64> = FxHashMap::default();
         let (mut share, mut count, mut most_rows) = (1.0f64, 0, left.max(right).max(10.0));
@@ -182,7 +182,7 @@ impl<'a> Estimates<'a> {
     }
 
     /// The share of rows of a semi join that have a partner among `others` rows: of as many different values as the one side has, so many are there.
-    pub fn with_partner(&self, own: &Expr, other: &Expr, others: f64) -> f64 {
+    pub(crate) fn with_partner(&self, own: &Expr, other: &Expr, others: f64) -> f64 {
         match (self.distinct(own), self.distinct(other)) {
             (Some(own), Some(other)) => (other.min(others) / own).clamp(0.01, 0.95),
             _ => 0.5,

@@ -93,7 +93,7 @@ impl<'a> Estimates<'a> {
     }
 
     /// The statistics of an expression that an object has.
-    pub fn known_expression(&self, expr: &Expr) -> Option<Known<'a>> {
+    pub(crate) fn known_expression(&self, expr: &Expr) -> Option<Known<'a>> {
         self.objects(std::iter::once(expr)).into_iter().find_map(|object| {
             match &object.statistics.elements[self.element(object, expr)?] {
                 Element::Expression { numbers, distribution, .. } => {
@@ -105,7 +105,7 @@ impl<'a> Estimates<'a> {
     }
 
     /// The share of rows that pass all conditions, if a statistics object describes several of them together.
-    pub fn conjunction_by_objects<'e>(&self, preds: impl Iterator<Item = &'e Expr> + Clone) -> Option<f64> {
+    pub(crate) fn conjunction_by_objects<'e>(&self, preds: impl Iterator<Item = &'e Expr> + Clone) -> Option<f64> {
         let objects = self.objects(preds.clone());
         if objects.is_empty() {
             return None;
@@ -123,7 +123,7 @@ impl<'a> Estimates<'a> {
     }
 
     /// The share of rows that pass any of the conditions.
-    pub fn disjunction(&self, preds: &[Expr]) -> f64 {
+    pub(crate) fn disjunction(&self, preds: &[Expr]) -> f64 {
         let objects = self.objects(preds.iter());
         let (mut left, mut shares): (Vec<&Expr>, Vec<f64>) = (preds.iter().collect(), Vec::new());
         while let Some((object, clauses)) = self.take_covered(&objects, &mut left) {
@@ -191,7 +191,7 @@ impl<'a> Estimates<'a> {
     }
 
     /// The number of groups by keys that are not all columns. An expression has at most as many values as its columns have together.
-    pub fn groups_by_expressions(&self, keys: &[&Expr], rows: f64) -> f64 {
+    pub(crate) fn groups_by_expressions(&self, keys: &[&Expr], rows: f64) -> f64 {
         let guess = (rows * GROUPS_SHARE).max(1.0);
         let mut parts: Vec<&Expr> = Vec::new();
         for key in keys {

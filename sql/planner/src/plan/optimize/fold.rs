@@ -55,7 +55,7 @@ fn immutable_cast(from: DataType, to: DataType) -> bool {
 }
 
 /// Folds in place.
-pub fn fold_in_place(expr: &mut Expr, cx: &PlanContext<'_>) {
+pub(crate) fn fold_in_place(expr: &mut Expr, cx: &PlanContext<'_>) {
     if let Expr::Let { slot, value, body } = expr {
         fold_in_place(value, cx);
         if constant(value).is_none() {

@@ -38,7 +38,7 @@ pub(super) struct Member<'r> {
 
 impl Member<'_> {
     /// Whether it needs no other member.
-    pub fn is_independent(&self) -> bool {
+    pub(crate) fn is_independent(&self) -> bool {
         self.after.is_empty()
     }
 }
@@ -67,7 +67,7 @@ impl Group<'_> {
     }
 
     /// The conditions that are looked at with each member in this order, and those that are left.
-    pub fn conditions_by_step(&self, order: &[usize]) -> (Vec<Vec<Expr>>, Vec<Expr>) {
+    pub(crate) fn conditions_by_step(&self, order: &[usize]) -> (Vec<Vec<Expr>>, Vec<Expr>) {
         let (mut have, mut done) = (vec![false; self.members.len()], vec![false; self.preds.len()]);
         let mut steps = Vec::with_capacity(order.len());
         for member in order {

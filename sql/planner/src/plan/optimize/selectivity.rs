@@ -124,7 +124,7 @@ impl Estimates<'_> {
     }
 
     /// The share of rows in which an expression equals a value, or some value; `None` if nothing is known of it.
-    pub fn equal_to(&self, e: &Expr, value: Option<&Datum>) -> Option<f64> {
+    pub(crate) fn equal_to(&self, e: &Expr, value: Option<&Datum>) -> Option<f64> {
         let known = self.known(e)?;
         Some(match value {
             Some(Datum::Null) => 0.0,
@@ -189,7 +189,7 @@ impl Estimates<'_> {
     }
 
     /// The same from the statistics of columns and indexes alone.
-    pub fn without_objects<'e>(&self, preds: impl Iterator<Item = &'e Expr>) -> f64 {
+    pub(crate) fn without_objects<'e>(&self, preds: impl Iterator<Item = &'e Expr>) -> f64 {
         let (mut share, mut sides, mut equalities) = (1.0, Vec::new(), Vec::new());
         for p in preds {
             if let Some(side) = self.side(p) {
@@ -204,7 +204,7 @@ impl Estimates<'_> {
     }
 
     /// The same for conditions that are independent of each other, except for the ends of ranges.
-    pub fn all_independent(&self, preds: &[&Expr]) -> f64 {
+    pub(crate) fn all_independent(&self, preds: &[&Expr]) -> f64 {
         let others: f64 = preds.iter().filter(|p| self.side(p).is_none()).map(|p| self.selectivity(p)).product();
         others * self.ranges(preds.iter().filter_map(|p| self.side(p)).collect())
     }

@@ -12,7 +12,7 @@ use crate::types::{DataType, Datum, limits, write_binary};
 /// Signature, no flags, no header extension.
 pub const HEADER: &[u8; 19] = b"PGCOPY\n\xff\r\n\0\0\0\0\0\0\0\0\0";
 /// What ends the data.
-pub const TRAILER: [u8; 2] = (-1_i16).to_be_bytes();
+pub(crate) const TRAILER: [u8; 2] = (-1_i16).to_be_bytes();
 const SIGNATURE_BYTES: usize = 11;
 /// Longest single row, in bytes.
 const ROW_BYTES_MAX: usize = 256 << 20;
@@ -20,7 +20,7 @@ const ROW_BYTES_MAX: usize = 256 << 20;
 const ALLOCATION_BYTES: usize = 0x3fff_ffff;
 
 /// Appends one row, its text in the client's `encoding`.
-pub fn write_row(row: &[Datum], types: impl Iterator<Item = DataType>, encoding: Encoding, out: &mut Vec<u8>) -> Result<()> {
+pub(crate) fn write_row(row: &[Datum], types: impl Iterator<Item = DataType>, encoding: Encoding, out: &mut Vec<u8>) -> Result<()> {
     out.extend_from_slice(&(row.len() as i16).to_be_bytes());
     for (value, ty) in row.iter().zip(types) {
         if matches!(value, Datum::Null) {

@@ -131,17 +131,17 @@ impl Input {
     }
 
     /// Whether the file may give the DEFAULT marker for a column.
-    pub fn has_default_marker(&self) -> bool {
+    pub(crate) fn has_default_marker(&self) -> bool {
         self.options.default.is_some()
     }
 
     /// Whether rows with bad values are skipped.
-    pub fn ignores_errors(&self) -> bool {
+    pub(crate) fn ignores_errors(&self) -> bool {
         self.options.ignores_errors
     }
 
     /// The numbers of the fields of the last row that are the DEFAULT marker.
-    pub fn default_fields(&self) -> &[usize] {
+    pub(crate) fn default_fields(&self) -> &[usize] {
         match &self.source {
             Source::Text { fields, .. } => &fields.defaults,
             Source::Binary(_) => &[],
@@ -182,7 +182,7 @@ impl Input {
 }
 
 /// Whether an error says that a text is no value of its type or domain, which ON_ERROR can ignore.
-pub fn is_bad_value(error: &SqlError) -> bool {
+pub(crate) fn is_bad_value(error: &SqlError) -> bool {
     let code = error.code.as_str();
     // Names of objects, as `regclass` reads them, and the syntax of `tsquery` and the like have class 42.
     code.starts_with("22") || code.starts_with("23") || code.starts_with("42") && error.code != SqlState::INSUFFICIENT_PRIVILEGE

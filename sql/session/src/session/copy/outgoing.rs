@@ -20,7 +20,7 @@ impl Outgoing {
     }
 
     /// Appends the line of names, which no option forces into quotes.
-    pub fn write_names(&self, names: &[&str], out: &mut Vec<u8>) {
+    pub(crate) fn write_names(&self, names: &[&str], out: &mut Vec<u8>) {
         for (at, name) in names.iter().enumerate() {
             self.separate(at, out);
             self.write_field(name, names.len() == 1, false, out);

@@ -207,7 +207,7 @@ impl NodeStatistics {
     }
 
     /// Counts a run of the automatic `ANALYZE`.
-    pub fn count_auto_analyze(&self, database: Oid, table: Oid) {
+    pub(crate) fn count_auto_analyze(&self, database: Oid, table: Oid) {
         self.totals.lock().accesses.entry((database, table, TableAccess::AutoAnalyze)).or_default().add(&AccessCounts::ONCE);
     }
 

@@ -157,7 +157,7 @@ impl SessionStatistics {
     }
 
     /// For a proxy, whose client's session is counted at its gateway.
-    pub fn leave_session_uncounted(&self) {
+    pub(crate) fn leave_session_uncounted(&self) {
         self.slot.pending.lock().database.sessions = 0;
     }
 
@@ -167,25 +167,25 @@ impl SessionStatistics {
     }
 
     /// Begins to time the acquisition of a table lock or an advisory lock.
-    pub fn time_lock(&self) -> LockTimer {
+    pub(crate) fn time_lock(&self) -> LockTimer {
         LockTimer(self.slot.clone(), Instant::now())
     }
 
     /// The statement runs again inside the server because of `error`.
-    pub fn count_retry(&mut self, error: &SqlError) {
+    pub(crate) fn count_retry(&mut self, error: &SqlError) {
         self.current.retries += 1;
         self.current.deadlocks += u64::from(error.code == SqlState::DEADLOCK_DETECTED);
     }
 
     /// Counts the temporary files that an execution has written since the last call.
-    pub fn count_spill(&mut self, spill: &SpillArea) {
+    pub(crate) fn count_spill(&mut self, spill: &SpillArea) {
         let (files, bytes) = spill.take_totals();
         self.current.temp_files += files;
         self.current.temp_bytes += bytes;
     }
 
     /// The client's Execute message goes on with a portal that has begun before.
-    pub fn note_resumed(&mut self) {
+    pub(crate) fn note_resumed(&mut self) {
         self.current.is_resumed = true;
     }
 

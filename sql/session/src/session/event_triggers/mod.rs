@@ -44,7 +44,7 @@ pub(super) struct WatchedCommand {
 
 impl WatchedCommand {
     /// Notes a step of the statement: the catalog that it has changed, and what it names there.
-    pub fn note_step(&mut self, before: Arc<CatalogSnapshot>, named: NamedObjects) {
+    pub(crate) fn note_step(&mut self, before: Arc<CatalogSnapshot>, named: NamedObjects) {
         self.before.get_or_insert(before);
         self.named.altered.extend(named.altered);
         self.named.dropped.extend(named.dropped);

@@ -44,7 +44,7 @@ impl<'a> ClientOutput<'a> {
         self.given.notices_of_run = 0;
     }
 
-    pub fn notices_of_run(&self) -> usize {
+    pub(crate) fn notices_of_run(&self) -> usize {
         self.given.notices_of_run
     }
 

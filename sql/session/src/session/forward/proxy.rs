@@ -63,17 +63,17 @@ impl ProxyCall {
         SqlError::internal("this call must run at its gateway")
     }
 
-    pub fn is_declined(&self) -> bool {
+    pub(crate) fn is_declined(&self) -> bool {
         self.is_declined.load(Ordering::Relaxed)
     }
 
     /// Declines a call with so many bytes of output if they are too many, and it is not too late.
-    pub fn check_output(&self, bytes: usize) -> Result<()> {
+    pub(crate) fn check_output(&self, bytes: usize) -> Result<()> {
         if bytes > BYTES_MAX && !self.is_committing.load(Ordering::Relaxed) { Err(self.decline()) } else { Ok(()) }
     }
 
     /// Declines a statement of a routine unless it changes only the transaction and settings.
-    pub fn check_statement(&self, statement: &front::Statement) -> Result<()> {
+    pub(crate) fn check_statement(&self, statement: &front::Statement) -> Result<()> {
         use front::Statement::{Call, Dml, Do, LockTable, Notification, Query, Session};
         match statement {
             Query { .. } | Dml(_) | Call(_) | Do(_) | LockTable { .. } | Notification(NotificationStatement::Notify { .. }) => Ok(()),
@@ -89,7 +89,7 @@ impl ProxyCall {
     }
 
     /// The last moment at which the call can be declined (D1).
-    pub fn begin_commit(&self, txn: &Txn, notifies: bool) -> Result<()> {
+    pub(crate) fn begin_commit(&self, txn: &Txn, notifies: bool) -> Result<()> {
         if self.is_declined() || !self.may_write && (txn.has_writes() || notifies) {
             return Err(self.decline());
         }

@@ -47,7 +47,7 @@ pub struct Relation {
 }
 
 /// `REPLICA IDENTITY FULL`
-pub const FULL_IDENTITY: u8 = b'f';
+pub(crate) const FULL_IDENTITY: u8 = b'f';
 
 /// A row before its change.
 #[derive(Clone, Debug, PartialEq, Eq)]

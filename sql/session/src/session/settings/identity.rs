@@ -95,7 +95,7 @@ impl Settings {
     }
 
     /// Takes an identity on, and tells of it in the settings that show it.
-    pub fn act_as(&mut self, identity: Identity, catalog: &CatalogSnapshot) {
+    pub(crate) fn act_as(&mut self, identity: Identity, catalog: &CatalogSnapshot) {
         let superuser = catalog.role(identity.current().id).is_some_and(|role| role.superuser);
         self.force("is_superuser", if superuser { "on" } else { "off" });
         self.force("session_authorization", &identity.session.name.clone());
@@ -107,7 +107,7 @@ impl Settings {
     ///
     /// # Errors
     /// As for SET ROLE.
-    pub fn begin_as(&mut self, role: &str, catalog: &CatalogSnapshot, database: Oid) -> Result<()> {
+    pub(crate) fn begin_as(&mut self, role: &str, catalog: &CatalogSnapshot, database: Oid) -> Result<()> {
         self.set_identity("role", Some(role), false, catalog, database)?;
         self.identity.first = self.identity.role.clone();
         Ok(())
@@ -150,7 +150,7 @@ impl Settings {
     }
 
     /// The transaction is over: what SET LOCAL took on is put off.
-    pub fn end_local_identity(&mut self, catalog: &CatalogSnapshot) {
+    pub(crate) fn end_local_identity(&mut self, catalog: &CatalogSnapshot) {
         if let Some(after) = self.identity.after.take() {
             self.act_as(*after, catalog);
         }

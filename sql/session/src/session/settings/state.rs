@@ -99,7 +99,7 @@ impl Setting {
 
 impl Settings {
     /// Records where the values at the session's start came from; a later source of a name wins.
-    pub fn note_sources<'n>(&mut self, sources: impl IntoIterator<Item = (&'n str, &'static str)>) {
+    pub(crate) fn note_sources<'n>(&mut self, sources: impl IntoIterator<Item = (&'n str, &'static str)>) {
         let known = sources.into_iter().filter_map(|(name, source)| Some((definition(name)?.name, source)));
         self.sources = Arc::new(known.collect());
     }

@@ -96,7 +96,7 @@ pub enum ZoneTarget {
 
 impl ZoneTarget {
     /// `RANGE default`, which lies around all databases. No database has an empty name.
-    pub fn default_range() -> Self {
+    pub(crate) fn default_range() -> Self {
         ZoneTarget::Database(String::new())
     }
 

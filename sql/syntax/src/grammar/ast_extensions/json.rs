@@ -39,7 +39,7 @@ macro_rules! spelled {
             }
 
             /// The inverse of [`Self::words`].
-            pub fn from_words(words: &str) -> Option<Self> {
+            pub(crate) fn from_words(words: &str) -> Option<Self> {
                 match words { $($text => Some($name::$variant),)* _ => None }
             }
         }

@@ -66,7 +66,7 @@ fn place<'c>(cx: &'c Cx<'_>, ty: DataType) -> (Option<&'c str>, Option<String>) 
 }
 
 /// `udt_schema` and `udt_name`: of a domain those of its base type.
-pub fn udt<'c>(cx: &'c Cx<'_>, ty: DataType) -> (Option<&'c str>, Option<String>) {
+pub(crate) fn udt<'c>(cx: &'c Cx<'_>, ty: DataType) -> (Option<&'c str>, Option<String>) {
     place(cx, super::below_domain(ty, -1).0)
 }
 

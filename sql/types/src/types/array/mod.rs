@@ -183,7 +183,7 @@ impl Reader<'_> {
 }
 
 /// Reads the text form of an array of `element`.
-pub fn parse_array(element: DataType, typmod: i32, text: &str, io: &Io<'_>) -> Result<Array> {
+pub(crate) fn parse_array(element: DataType, typmod: i32, text: &str, io: &Io<'_>) -> Result<Array> {
     let mut reader = Reader { text, at: 0 };
     let given = reader.bounds()?;
     reader.skip();
@@ -361,7 +361,7 @@ pub fn write_array(out: &mut String, array: &Array, io: &Io<'_>) {
 }
 
 /// Reads `int2vector` or `oidvector`: numbers with blanks between; the lower bound is 0.
-pub fn parse_vector(ty: DataType, text: &str) -> Result<Datum> {
+pub(crate) fn parse_vector(ty: DataType, text: &str) -> Result<Datum> {
     let mut elements = Vec::new();
     for word in text.split_ascii_whitespace() {
         cancel::check()?;
@@ -377,7 +377,7 @@ pub fn parse_vector(ty: DataType, text: &str) -> Result<Datum> {
 }
 
 /// Appends an `int2vector` or `oidvector`.
-pub fn write_vector(out: &mut String, array: &Array) {
+pub(crate) fn write_vector(out: &mut String, array: &Array) {
     for (i, element) in array.elements.iter().enumerate() {
         if i > 0 {
             out.push(' ');

@@ -38,9 +38,9 @@ fn read_typed(input: &[u8], order: Order) -> Result<(Datum, &[u8])> {
 /// Ranks of what may stand at an end: nothing below, a value, nothing above.
 mod rank {
     pub const EMPTY: i64 = 0;
-    pub const FROM_BELOW: i64 = 1;
+    pub(crate) const FROM_BELOW: i64 = 1;
     pub const VALUE: i64 = 2;
-    pub const TO_ABOVE: i64 = 3;
+    pub(crate) const TO_ABOVE: i64 = 3;
 }
 
 pub(super) fn put_range(range: &Range, order: Order, out: &mut Vec<u8>) -> Result<()> {

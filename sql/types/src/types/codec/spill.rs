@@ -26,7 +26,7 @@ mod tag {
     pub const INFINITY: u8 = 10;
     pub const NEG_INFINITY: u8 = 11;
     pub const TEXT: u8 = 12;
-    pub const CHAR: u8 = 13;
+    pub(crate) const CHAR: u8 = 13;
     pub const BYTEA: u8 = 14;
     pub const DATE: u8 = 15;
     pub const TIME: u8 = 16;
@@ -44,11 +44,11 @@ mod tag {
     pub const OTHER: u8 = 28;
     pub const ENUM: u8 = 29;
     pub const RANGE: u8 = 30;
-    pub const MULTIRANGE: u8 = 31;
+    pub(crate) const MULTIRANGE: u8 = 31;
     /// A record with the types of its fields. No table can hold one, and no program yields one.
-    pub const DESCRIBED_RECORD: u8 = 32;
+    pub(crate) const DESCRIBED_RECORD: u8 = 32;
     /// A composite value with the positions of its blank-padded fields. From cluster version 8.
-    pub const PADDED_RECORD: u8 = 33;
+    pub(crate) const PADDED_RECORD: u8 = 33;
 }
 
 fn unsigned(out: &mut Vec<u8>, mut n: u64) {
@@ -175,7 +175,7 @@ mod end {
     pub const EMPTY: u8 = 0;
     pub const OPEN: u8 = 1;
     pub const EXCLUSIVE: u8 = 2;
-    pub const INCLUSIVE: u8 = 3;
+    pub(crate) const INCLUSIVE: u8 = 3;
 }
 
 fn range(out: &mut Vec<u8>, r: &Range) {

@@ -5,23 +5,23 @@ use crate::error::{Result, SqlError, SqlState};
 /// Microseconds in a second.
 pub const MICROS_PER_SECOND: i64 = 1_000_000;
 /// Microseconds in a minute.
-pub const MICROS_PER_MINUTE: i64 = 60 * MICROS_PER_SECOND;
+pub(crate) const MICROS_PER_MINUTE: i64 = 60 * MICROS_PER_SECOND;
 /// Microseconds in an hour.
-pub const MICROS_PER_HOUR: i64 = 3600 * MICROS_PER_SECOND;
+pub(crate) const MICROS_PER_HOUR: i64 = 3600 * MICROS_PER_SECOND;
 /// Microseconds in a day.
 pub const MICROS_PER_DAY: i64 = 24 * MICROS_PER_HOUR;
 /// Julian day of 2000-01-01.
 pub const EPOCH_JULIAN: i32 = 2_451_545;
 /// Seconds from 1970-01-01 to 2000-01-01.
-pub const UNIX_EPOCH_SECONDS: i64 = 946_684_800;
+pub(crate) const UNIX_EPOCH_SECONDS: i64 = 946_684_800;
 /// First valid timestamp: 4714-11-24 BC.
-pub const MIN_TIMESTAMP: i64 = -211_813_488_000_000_000;
+pub(crate) const MIN_TIMESTAMP: i64 = -211_813_488_000_000_000;
 /// First timestamp that is too late: 294277-01-01.
-pub const END_TIMESTAMP: i64 = 9_223_371_331_200_000_000;
+pub(crate) const END_TIMESTAMP: i64 = 9_223_371_331_200_000_000;
 /// First valid date.
-pub const MIN_DATE: i32 = -EPOCH_JULIAN;
+pub(crate) const MIN_DATE: i32 = -EPOCH_JULIAN;
 /// First date that is too late: 5874898-06-03.
-pub const END_DATE: i32 = 2_147_483_494 - EPOCH_JULIAN;
+pub(crate) const END_DATE: i32 = 2_147_483_494 - EPOCH_JULIAN;
 
 /// Whether a timestamp is neither −infinity nor infinity.
 pub fn is_finite(t: i64) -> bool {
@@ -52,7 +52,7 @@ pub fn check_date(d: i32) -> Result<i32> {
 }
 
 /// Julian day of a date; wide enough for any `i32` year.
-pub fn to_julian(year: i64, month: i64, day: i64) -> i64 {
+pub(crate) fn to_julian(year: i64, month: i64, day: i64) -> i64 {
     // Days from civil, with March as the first month so that the leap day is last.
     let y = if month <= 2 { year - 1 } else { year };
     let era = y.div_euclid(400);
@@ -64,7 +64,7 @@ pub fn to_julian(year: i64, month: i64, day: i64) -> i64 {
 }
 
 /// Year (astronomical), month, day of a Julian day.
-pub fn from_julian(julian: i64) -> (i32, u32, u32) {
+pub(crate) fn from_julian(julian: i64) -> (i32, u32, u32) {
     let z = julian - 1_721_120;
     let era = z.div_euclid(146_097);
     let doe = z.rem_euclid(146_097);
@@ -141,7 +141,7 @@ impl Civil {
 }
 
 /// Hours, minutes, seconds, microseconds.
-pub fn split_micros(micros: i64) -> (i64, i64, i64, i64) {
+pub(crate) fn split_micros(micros: i64) -> (i64, i64, i64, i64) {
     (micros / MICROS_PER_HOUR, micros / MICROS_PER_MINUTE % 60, micros / MICROS_PER_SECOND % 60, micros % MICROS_PER_SECOND)
 }
 
@@ -177,6 +177,6 @@ pub fn round_micros(micros: i64, precision: i32) -> i64 {
 }
 
 /// Rounds a timestamp to `precision` fractional digits.
-pub fn round_timestamp(t: i64, precision: i32) -> Result<i64> {
+pub(crate) fn round_timestamp(t: i64, precision: i32) -> Result<i64> {
     if is_finite(t) { check_timestamp(round_micros(t, precision)) } else { Ok(t) }
 }

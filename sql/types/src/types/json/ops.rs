@@ -292,7 +292,7 @@ pub fn write_json(value: &Datum, ty: DataType, io: &Io<'_>, out: &mut String) {
 }
 
 /// `row_to_json`: an object of named columns.
-pub fn write_json_row<'a>(columns: impl Iterator<Item = ((&'a str, DataType), &'a Datum)>, io: &Io<'_>, out: &mut String) {
+pub(crate) fn write_json_row<'a>(columns: impl Iterator<Item = ((&'a str, DataType), &'a Datum)>, io: &Io<'_>, out: &mut String) {
     out.push('{');
     for (i, ((name, ty), value)) in columns.enumerate() {
         if i > 0 {

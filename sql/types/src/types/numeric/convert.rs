@@ -35,7 +35,7 @@ impl Numeric {
         Self::from_float(x.is_nan(), x.is_infinite(), x > 0.0, || format!("{x:.14e}"))
     }
     /// From `float4`, by its 6 significant digits.
-    pub fn from_f32(x: f32) -> Numeric {
+    pub(crate) fn from_f32(x: f32) -> Numeric {
         Self::from_float(x.is_nan(), x.is_infinite(), x > 0.0, || format!("{x:.5e}"))
     }
     fn from_float(nan: bool, infinite: bool, positive: bool, digits: impl Fn() -> String) -> Numeric {

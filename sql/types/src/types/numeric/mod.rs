@@ -34,7 +34,7 @@ pub enum Numeric {
 }
 
 /// Digits before the decimal point that the format can hold.
-pub const MAX_INTEGER_DIGITS: i64 = 131_072;
+pub(crate) const MAX_INTEGER_DIGITS: i64 = 131_072;
 /// Largest display scale the format can hold.
 pub const MAX_SCALE: u32 = 16_383;
 /// Largest display scale a computed (not exact) result gets.

@@ -167,7 +167,7 @@ impl IntQuery {
     ///
     /// # Errors
     /// `42601`
-    pub fn parse_numbers(text: &str) -> Result<IntQuery> {
+    pub(crate) fn parse_numbers(text: &str) -> Result<IntQuery> {
         BooleanQuery::parse(text, |c| c == ' ', |text| leading_number(text).ok_or_else(syntax_error))
     }
 }

@@ -119,7 +119,7 @@ fn upright_on(l: &Line) -> f64 {
     }
 }
 
-pub fn line_of(s: &Segment) -> Line {
+pub(crate) fn line_of(s: &Segment) -> Line {
     line_through(s[0], slope(s[0], s[1]))
 }
 

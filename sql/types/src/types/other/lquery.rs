@@ -265,7 +265,7 @@ impl LtxtQuery {
     ///
     /// # Errors
     /// `42601`; `22023` if a word, or all words together, are too long.
-    pub fn parse_words(text: &str) -> Result<LtxtQuery> {
+    pub(crate) fn parse_words(text: &str) -> Result<LtxtQuery> {
         let is_space = |c: char| c.is_whitespace() && !matches!(c, '\u{85}' | '\u{a0}' | '\u{2007}' | '\u{202f}');
         let mut word_bytes = 0;
         BooleanQuery::parse(text, is_space, |text| {

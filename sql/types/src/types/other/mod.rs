@@ -6,7 +6,7 @@
 //! [`stored`](Other::stored) and [`from_stored`] are for ever: they are in rows, spill files and programs.
 
 pub mod bits;
-pub mod boolean_query;
+pub(crate) mod boolean_query;
 mod casts;
 pub mod citext;
 pub mod cube;
@@ -84,7 +84,7 @@ impl DataType {
     /// `regdictionary`
     pub const REGDICTIONARY: DataType = DataType(3769);
     /// `regcollation`
-    pub const REGCOLLATION: DataType = DataType(4191);
+    pub(crate) const REGCOLLATION: DataType = DataType(4191);
     /// `refcursor`
     pub const REFCURSOR: DataType = DataType(1790);
     /// `citext`, of the extension of that name: texts that compare without regard to case.
@@ -106,7 +106,7 @@ impl DataType {
     /// `halfvec`, of `vector`.
     pub const HALFVEC: DataType = DataType(14_017);
     /// `sparsevec`, of `vector`.
-    pub const SPARSEVEC: DataType = DataType(14_019);
+    pub(crate) const SPARSEVEC: DataType = DataType(14_019);
     /// `xml`
     pub const XML: DataType = DataType(142);
 }
@@ -315,7 +315,7 @@ impl Other {
         }
     }
     /// Feeds a hash. Equal values hash alike.
-    pub fn hash_into(&self, mut state: &mut dyn Hasher) {
+    pub(crate) fn hash_into(&self, mut state: &mut dyn Hasher) {
         match self {
             Other::Bits(v) => v.hash(&mut state),
             Other::Inet(v) => v.hash(&mut state),
@@ -547,7 +547,7 @@ fn from_sort_key(ty: DataType, key: &[u8]) -> Option<Other> {
 }
 
 /// Reads a value off the front of a key; the rest of the key comes with it.
-pub fn read_key(ty: DataType, input: &[u8], order: Order) -> Option<Result<(Datum, &[u8])>> {
+pub(crate) fn read_key(ty: DataType, input: &[u8], order: Order) -> Option<Result<(Datum, &[u8])>> {
     let ordered = [
         DataType::BIT,
         DataType::VARBIT,

@@ -58,7 +58,7 @@ pub fn weight_of(letter: char) -> Option<u8> {
 }
 
 /// Appends a lexeme in single quotes.
-pub fn write_quoted(text: &str, out: &mut String) {
+pub(crate) fn write_quoted(text: &str, out: &mut String) {
     out.push('\'');
     for c in text.chars() {
         if matches!(c, '\'' | '\\') {
@@ -70,7 +70,7 @@ pub fn write_quoted(text: &str, out: &mut String) {
 }
 
 /// A word off the front of `rest`: quoted, or up to a blank, a colon or what `ends`; backslashes take the next character as it is. None if it is not one.
-pub fn take_word(rest: &mut &str, ends: impl Fn(char) -> bool) -> Option<String> {
+pub(crate) fn take_word(rest: &mut &str, ends: impl Fn(char) -> bool) -> Option<String> {
     let mut out = String::new();
     if let Some(quoted) = rest.strip_prefix('\'') {
         let mut chars = quoted.char_indices().peekable();

@@ -12,7 +12,7 @@ const LOWER_OPEN: u8 = 0x08;
 const UPPER_OPEN: u8 = 0x10;
 
 /// Appends a range.
-pub fn write_range(range: &Range, out: &mut Vec<u8>) {
+pub(crate) fn write_range(range: &Range, out: &mut Vec<u8>) {
     let Some((lower, upper)) = &range.bounds else { return out.push(EMPTY) };
     let flag = |set: bool, flag: u8| if set { flag } else { 0 };
     out.push(
@@ -27,7 +27,7 @@ pub fn write_range(range: &Range, out: &mut Vec<u8>) {
 }
 
 /// Reads a range, which is all that the cursor has.
-pub fn read_range(ty: DataType, c: &mut Cursor<'_>) -> Result<Range> {
+pub(crate) fn read_range(ty: DataType, c: &mut Cursor<'_>) -> Result<Range> {
     let subtype = ty.range_subtype().ok_or_else(|| SqlError::internal(format!("type {} is no range", ty.0)))?;
     let [flags] = c.array::<1>()?;
     if flags & EMPTY != 0 {
@@ -45,7 +45,7 @@ pub fn read_range(ty: DataType, c: &mut Cursor<'_>) -> Result<Range> {
 }
 
 /// Appends a multirange.
-pub fn write_multirange(multirange: &Multirange, out: &mut Vec<u8>) {
+pub(crate) fn write_multirange(multirange: &Multirange, out: &mut Vec<u8>) {
     out.extend_from_slice(&(multirange.ranges.len() as i32).to_be_bytes());
     for range in &multirange.ranges {
         let at = out.len();
@@ -57,7 +57,7 @@ pub fn write_multirange(multirange: &Multirange, out: &mut Vec<u8>) {
 }
 
 /// Reads a multirange.
-pub fn read_multirange(ty: DataType, c: &mut Cursor<'_>) -> Result<Multirange> {
+pub(crate) fn read_multirange(ty: DataType, c: &mut Cursor<'_>) -> Result<Multirange> {
     let range = ty.range_of().ok_or_else(|| SqlError::internal(format!("type {} is no multirange", ty.0)))?;
     // Each range takes five bytes at least: a huge count with a short body must not allocate.
     let count = usize::try_from(c.i32()?).ok().filter(|n| *n <= c.0.len() / 5).ok_or_else(short)?;

@@ -53,7 +53,7 @@ fn bound(text: &str, at: &mut usize) -> Result<Option<String>> {
 }
 
 /// Reads a range.
-pub fn parse_range(ty: DataType, text: &str, io: &Io<'_>) -> Result<Range> {
+pub(crate) fn parse_range(ty: DataType, text: &str, io: &Io<'_>) -> Result<Range> {
     let subtype = ty.range_subtype().ok_or_else(|| SqlError::internal(format!("type {} is no range", ty.0)))?;
     let bytes = text.as_bytes();
     let wrong = |detail: &str| malformed("range", text, detail);
@@ -89,7 +89,7 @@ pub fn parse_range(ty: DataType, text: &str, io: &Io<'_>) -> Result<Range> {
 }
 
 /// Appends the text of a range.
-pub fn range_text(range: &Range, io: &Io<'_>, out: &mut String) {
+pub(crate) fn range_text(range: &Range, io: &Io<'_>, out: &mut String) {
     let Some((lower, upper)) = &range.bounds else { return out.push_str("empty") };
     out.push(if lower.inclusive { '[' } else { '(' });
     write_bound(range.ty, lower, io, out);
@@ -117,7 +117,7 @@ fn write_bound(ty: DataType, bound: &Bound, io: &Io<'_>, out: &mut String) {
 }
 
 /// Reads a multirange.
-pub fn parse_multirange(ty: DataType, text: &str, io: &Io<'_>) -> Result<Multirange> {
+pub(crate) fn parse_multirange(ty: DataType, text: &str, io: &Io<'_>) -> Result<Multirange> {
     let range = ty.range_of().ok_or_else(|| SqlError::internal(format!("type {} is no multirange", ty.0)))?;
     let bytes = text.as_bytes();
     let wrong = |detail: &str| malformed("multirange", text, detail);
@@ -172,7 +172,7 @@ fn range_end(bytes: &[u8], at: usize) -> std::result::Result<usize, &'static str
 }
 
 /// Appends the text of a multirange.
-pub fn multirange_text(multirange: &Multirange, io: &Io<'_>, out: &mut String) {
+pub(crate) fn multirange_text(multirange: &Multirange, io: &Io<'_>, out: &mut String) {
     out.push('{');
     for (i, range) in multirange.ranges.iter().enumerate() {
         if i > 0 {

@@ -52,7 +52,7 @@ impl Moment {
     }
 
     /// Reads the forms of PostgreSQL 18, which may have the abbreviation of a zone.
-    pub fn read_standard(text: &str) -> Option<Moment> {
+    pub(crate) fn read_standard(text: &str) -> Option<Moment> {
         let trimmed = text.trim_end();
         let (stem, word) = trimmed.split_at(trimmed.trim_end_matches(|c: char| c.is_ascii_alphabetic()).len());
         let text = match dt::abbreviations().iter().find(|(name, _)| name.eq_ignore_ascii_case(word)) {

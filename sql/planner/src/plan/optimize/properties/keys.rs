@@ -14,12 +14,12 @@ use crate::types::other::is_shape;
 type Key = Vec<ColId>;
 
 /// Whether a tree yields one row at most.
-pub fn at_most_one_row(rel: &Rel) -> bool {
+pub(crate) fn at_most_one_row(rel: &Rel) -> bool {
     one_partner(rel, &[])
 }
 
 /// Whether the right side of a join has one row at most that satisfies `on` for a given left row.
-pub fn one_partner(right: &Rel, on: &[Expr]) -> bool {
+pub(crate) fn one_partner(right: &Rel, on: &[Expr]) -> bool {
     after_filter(keys(right), right, on).iter().any(Vec::is_empty)
 }
 
@@ -99,7 +99,7 @@ fn source_column(e: &Expr) -> Option<ColId> {
 ///
 /// That fails for geometric types, whose `=` is approximate, and for local times beside `timestamptz`: a time that daylight
 /// saving skips is the same instant as the time an hour later.
-pub fn equality_preserves_distinctness(column: DataType, other: DataType) -> bool {
+pub(crate) fn equality_preserves_distinctness(column: DataType, other: DataType) -> bool {
     use DataType as T;
     match (column.stored(), other.stored()) {
         (a, b) if a == b => !is_shape(a),

@@ -39,7 +39,7 @@ pub(super) fn not_null_columns(rel: &Rel, infos: &[ColInfo]) -> ColSet {
 }
 
 /// Whether a condition cannot be true when all of these columns are NULL.
-pub fn rejects_nulls(pred: &Expr, cols: &ColSet) -> bool {
+pub(crate) fn rejects_nulls(pred: &Expr, cols: &ColSet) -> bool {
     match pred {
         Expr::And(args) => args.iter().any(|a| rejects_nulls(a, cols)),
         Expr::Or(args) => args.iter().all(|a| rejects_nulls(a, cols)),

@@ -7,13 +7,13 @@ use crate::plan::node::JoinKind;
 use crate::plan::optimize::access::OrderCol;
 
 /// The order after a join that goes through its left rows in turn. A full join adds the unmatched right rows at the end.
-pub fn after_join(kind: JoinKind, left: &[OrderCol]) -> Vec<OrderCol> {
+pub(crate) fn after_join(kind: JoinKind, left: &[OrderCol]) -> Vec<OrderCol> {
     if kind == JoinKind::Full { Vec::new() } else { left.to_vec() }
 }
 
 /// The order in terms of computed columns, up to the first column that is not among them unchanged. Of several copies of a column, it
 /// names the one in the wanted order.
-pub fn after_projection(exprs: &[(ColId, Expr)], input: &[OrderCol], want: &[OrderCol]) -> Vec<OrderCol> {
+pub(crate) fn after_projection(exprs: &[(ColId, Expr)], input: &[OrderCol], want: &[OrderCol]) -> Vec<OrderCol> {
     let output = |col: ColId| {
         let copies = exprs.iter().filter(|(_, e)| matches!(e, Expr::Column { ordinal, .. } if *ordinal == col)).map(|e| e.0);
         copies.min_by_key(|id| want.iter().all(|wanted| wanted.col != *id))

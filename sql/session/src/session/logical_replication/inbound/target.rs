@@ -256,7 +256,7 @@ impl Target {
         Ok(statement)
     }
 
-    pub fn has_fixed_columns(&self) -> bool {
+    pub(crate) fn has_fixed_columns(&self) -> bool {
         self.columns.iter().any(|column| column.is_fixed)
     }
 

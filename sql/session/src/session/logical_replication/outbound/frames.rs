@@ -37,7 +37,7 @@ impl FrameWriter {
         FrameWriter { consumer: consumer.clone(), frames, batch: Vec::new(), batch_bytes: 0 }
     }
 
-    pub async fn flush_if_full(&mut self) -> Result<()> {
+    pub(crate) async fn flush_if_full(&mut self) -> Result<()> {
         if self.batch_bytes >= BATCH_BYTES { self.flush().await } else { Ok(()) }
     }
 
@@ -48,7 +48,7 @@ impl FrameWriter {
     }
 
     /// Whether frames wait to be sent.
-    pub fn has_frames(&self) -> bool {
+    pub(crate) fn has_frames(&self) -> bool {
         !self.batch.is_empty()
     }
 

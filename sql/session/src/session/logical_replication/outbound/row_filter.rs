@@ -49,7 +49,7 @@ impl RowFilter {
     }
 
     /// `row` has the columns of the table's descriptor.
-    pub fn matches_row(&self, row: &[Datum], catalog: &dyn CatalogLookup) -> Result<bool> {
+    pub(crate) fn matches_row(&self, row: &[Datum], catalog: &dyn CatalogLookup) -> Result<bool> {
         // The condition is immutable, so it uses neither time nor randomness.
         let mut rng = meridian_clock::Entropy::seeded(0).rng();
         let functions = EvalContext { transaction_micros: 0, statement_micros: 0, session: neutral_session(), rng: &mut rng, catalog };

@@ -207,7 +207,7 @@ impl Vector {
     ///
     /// # Errors
     /// `22000`
-    pub fn check_modifier(&self, typmod: i32) -> Result<()> {
+    pub(crate) fn check_modifier(&self, typmod: i32) -> Result<()> {
         match usize::try_from(typmod) {
             Ok(expected) if expected != self.dimensions => Err(invalid(format!("expected {expected} dimensions, not {}", self.dimensions))),
             _ => Ok(()),

@@ -75,7 +75,7 @@ pub(super) struct Membership {
 
 impl Membership {
     /// Whether it has the operation that leaves a change with these rows.
-    pub fn publishes(&self, has_old: bool, has_new: bool) -> bool {
+    pub(crate) fn publishes(&self, has_old: bool, has_new: bool) -> bool {
         match (has_old, has_new) {
             (true, true) => self.operations.update,
             (true, false) => self.operations.delete,

@@ -30,12 +30,12 @@ impl KeyEvents {
     }
 
     /// For the row that the key had before the transaction. If the first event is the coming of another, it was deleted without a marker.
-    pub fn sends_delete(&self, row: &Key, operations: Operations) -> bool {
+    pub(crate) fn sends_delete(&self, row: &Key, operations: Operations) -> bool {
         if *row == self.row && self.first == KEY_LEFT { operations.update } else { operations.delete }
     }
 
     /// For the row that the key has after the transaction.
-    pub fn sends_insert(&self, row: &Key, operations: Operations) -> bool {
+    pub(crate) fn sends_insert(&self, row: &Key, operations: Operations) -> bool {
         if *row == self.row && self.last == KEY_TAKEN { operations.update } else { operations.insert }
     }
 

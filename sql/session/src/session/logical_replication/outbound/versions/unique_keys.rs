@@ -101,14 +101,14 @@ impl TakenKeys {
     }
 
     /// Notes a transient row, whose keys are not known yet.
-    pub fn note_unknown(&mut self, keys: &[UniqueKey], commit: u64) {
+    pub(crate) fn note_unknown(&mut self, keys: &[UniqueKey], commit: u64) {
         if self.0.len() < KEYS_MAX {
             self.0.extend(keys.iter().map(|key| (key.hash_of_any(commit), 1)));
         }
     }
 
     /// Whether another row may take a key that this one gives up.
-    pub fn must_split(&self, keys: &[UniqueKey], commit: u64, old: &[u8], new: &[u8]) -> Result<bool> {
+    pub(crate) fn must_split(&self, keys: &[UniqueKey], commit: u64, old: &[u8], new: &[u8]) -> Result<bool> {
         for key in keys {
             let (true, Some(given_up)) = (key.is_changed(old, new)?, key.hash(commit, old)?) else { continue };
             let by_itself = u32::from(key.hash(commit, new)? == Some(given_up));

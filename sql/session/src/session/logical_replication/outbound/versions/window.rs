@@ -110,7 +110,7 @@ impl<'s> Window<'s> {
     }
 
     /// Adds what has committed above `after` and up to `until` in the sources that are wanted.
-    pub async fn add_changes(
+    pub(crate) async fn add_changes(
         &mut self,
         sources: &Sources,
         (after, until): (Timestamp, Timestamp),
@@ -131,7 +131,7 @@ impl<'s> Window<'s> {
     }
 
     /// Adds only the rows that the transaction at `commit` has inserted and deleted.
-    pub async fn add_transient_rows(
+    pub(crate) async fn add_transient_rows(
         &mut self,
         sources: &Sources,
         commit: Timestamp,
