@@ -46,3 +46,15 @@ fn expressions_of_the_table_itself_and_other_attributes_do_not_keep_it() {
         S: select amount, (select note from v) from c => 0 a",
     );
 }
+
+#[test]
+fn a_value_with_the_former_type_of_an_attribute_is_not_stored() {
+    for (create, alter) in TYPES {
+        for (column, value) in [("c", "v"), ("c[]", "array[null, v]")] {
+            passes(&format!(
+                "S: {create}
+                S: do $$ declare v c := row(0.4); begin {alter}; create table t (x {column}); insert into t values ({value}); end $$ => 42804"
+            ));
+        }
+    }
+}

@@ -20,7 +20,7 @@ use crate::types::Datum;
 const FIELD_BYTES_MAX: usize = 64;
 
 /// [`check_constraints`], and the check options of views whose conditions have no subqueries.
-pub fn check_row(relation: &RelationDescriptor, checks: &RowChecks, row: &mut [Datum], cx: &mut ExecContext<'_>) -> Result<()> {
+pub(crate) fn check_row(relation: &RelationDescriptor, checks: &RowChecks, row: &mut [Datum], cx: &mut ExecContext<'_>) -> Result<()> {
     check_constraints(relation, checks, row, cx)?;
     for (view, expr) in view_checks(checks).filter(|(_, expr)| !suspends(expr)) {
         if !matches!(eval(expr, row, &mut cx.eval())?, Datum::Bool(true)) {
@@ -105,6 +105,7 @@ fn must_be_complete(relation: &RelationDescriptor, row: &[Datum], cx: &ExecConte
             return Err(is_null(relation, &column.name, row, cx));
         }
         super::unique_values::check_column(table, column.id, datum)?;
+        super::composite_values::check(column.ty, datum)?;
     }
     Ok(())
 }
@@ -146,17 +147,17 @@ pub(super) async fn check_policies(policy: &str, checks: &RowChecks, row: &[Datu
 }
 
 /// Whether the row is written through a view WITH CHECK OPTION.
-pub fn has_view_checks(checks: &RowChecks) -> bool {
+pub(crate) fn has_view_checks(checks: &RowChecks) -> bool {
     view_checks(checks).next().is_some()
 }
 
 /// Whether views have conditions that ask queries.
-pub fn ask_queries(checks: &RowChecks) -> bool {
+pub(crate) fn ask_queries(checks: &RowChecks) -> bool {
     view_checks(checks).any(|(_, expr)| suspends(expr))
 }
 
 /// WITH CHECK OPTION of views. It applies to rows that were written: not to a row that ON CONFLICT has left out.
-pub async fn check_views(relation: &RelationDescriptor, checks: &RowChecks, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
+pub(crate) async fn check_views(relation: &RelationDescriptor, checks: &RowChecks, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
     for (name, expr) in &checks.checks {
         let Some(view) = view_of_check(name) else { continue };
         if !matches!(eval_suspending(expr, row, cx).await?, Datum::Bool(true)) {
@@ -167,7 +168,7 @@ pub async fn check_views(relation: &RelationDescriptor, checks: &RowChecks, row:
 }
 
 /// `0A000` if `ON CONFLICT DO UPDATE` would move a row to another partition. The partition's number is the first column.
-pub fn must_stay_in_partition(relation: &RelationDescriptor, checks: &RowChecks, new: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
+pub(crate) fn must_stay_in_partition(relation: &RelationDescriptor, checks: &RowChecks, new: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
     if relation.partitioned.is_none() {
         return Ok(());
     }

@@ -15,6 +15,7 @@
 mod changed_keys;
 pub mod checks;
 pub(super) mod companions;
+mod composite_values;
 mod conflict;
 pub mod delete;
 pub(crate) mod index_calls;
@@ -36,7 +37,7 @@ pub(super) mod unique_values;
 pub mod update;
 mod update_locks;
 pub mod writer;
-pub mod written_rows;
+pub(crate) mod written_rows;
 
 pub use describe::{describe_key, unique_violation_of};
 pub use meridian_sql_catalog::key_description as describe;
