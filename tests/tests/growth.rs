@@ -14,8 +14,6 @@ const LIMIT: Duration = Duration::from_secs(120);
 struct Cluster {
     servers: Vec<Server>,
     scratch: Scratch,
-    /// The environment of the next nodes.
-    env: Vec<(String, String)>,
 }
 
 /// A range, as `SHOW RANGES` has it.
@@ -27,7 +25,7 @@ struct Range {
 
 impl Cluster {
     fn new(name: &str) -> Result<Self> {
-        Ok(Cluster { servers: Vec::new(), scratch: Scratch::new(name)?, env: Vec::new() })
+        Ok(Cluster { servers: Vec::new(), scratch: Scratch::new(name)? })
     }
 
     /// Starts nodes one after the other, so node `n` has the id `n + 1`. The first founds the cluster.
@@ -36,7 +34,6 @@ impl Cluster {
             let directory = self.scratch.path().join(number.to_string());
             std::fs::create_dir_all(&directory)?;
             let options = ServerOptions::member(&directory, port(3 * number as u16), &[port(0)]).flag("--memory-mib", "512");
-            let options = ServerOptions { env: self.env.clone(), ..options };
             let mut server = Server::start(flags.iter().fold(options, |options, (name, value)| options.flag(name, value)))?;
             if number == 0 {
                 wait_until("init", LIMIT, || meridian(0, &["init", "--alone"]).is_ok())?;
@@ -117,22 +114,11 @@ async fn five_replicas_survive_two_dead_nodes() -> Result<()> {
     says("The weakest is table defaultdb.public.t: one of its ranges has 3 of 5 voters up.").map(drop)
 }
 
-/// A debug build can act as an older release.
-#[cfg(debug_assertions)]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn system_ranges_grow_after_an_upgrade_and_shrink_for_a_decommission() -> Result<()> {
+async fn system_ranges_grow_with_the_cluster_and_shrink_for_a_decommission() -> Result<()> {
     let mut cluster = Cluster::new("system-voters")?;
-    cluster.env = vec![("MERIDIAN_NEWEST_VERSION".into(), "9".into())];
-    cluster.add(1, &[])?;
-    cluster.env.clear();
-    cluster.add(4, &[])?;
+    cluster.add(5, &[])?;
     let client = cluster.client(1).await?;
-    wait_for_ranges(&client, "", |ranges| ranges.iter().all(|range| range.voters.len() == 3)).await?;
-    let old = &mut cluster.servers[0];
-    old.kill()?;
-    old.options_mut().env.clear();
-    old.restart()?;
-    wait_until("the upgrade is finished", LIMIT, || meridian(1, &["upgrade", "finish"]).is_ok())?;
     wait_for_ranges(&client, "", |ranges| ranges[..3].iter().all(|range| range.voters.len() == 5)).await?;
     meridian(1, &["node", "decommission", "4", "5"])?;
     wait_for_ranges(&client, "", |ranges| ranges.iter().all(|range| range.voters.len() == 3 && range.voters.iter().all(|id| *id <= 3)))

@@ -1,8 +1,9 @@
-//! Neighbouring releases: stores of the release before, and clusters whose nodes run two.
+//! Stores of all releases, and clusters whose nodes run two.
 //!
 //! `scripts/verify upgrade` does the second with the binary of the release before, under load. Here today's binary stands for it: a debug build does not go
 //! beyond `MERIDIAN_NEWEST_VERSION`.
 
+mod clusters;
 mod fixtures;
 mod release_1b254b77;
 mod release_1b53b990;
@@ -15,8 +16,12 @@ use anyhow::{Context, Result, ensure};
 use meridian_storage::Version;
 use meridian_tests::process::{Scratch, Server, ServerOptions, binary, http_get, port, wait_until};
 
+use self::fixtures::start_upgraded;
+
 /// The version at which an upgrade ends.
 const NEWEST: u64 = Version::NEWEST.0 as u64;
+/// The version to which an older cluster rises before it serves SQL.
+const OLDEST_SERVED: u64 = Version::OLDEST_SERVED.0 as u64;
 
 /// Output and errors of psql, errors without their details.
 fn psql(port: u16, arguments: &[&str]) -> Result<String> {
@@ -29,10 +34,17 @@ fn sql(port: u16, statement: &str) -> Result<String> {
     psql(port, &["-c", statement]).map(|said| said.trim().to_owned())
 }
 
-/// Whether the store says that an older binary can open it.
-fn may_go_back(data_dir: &Path) -> Result<bool> {
-    let said = std::fs::read_to_string(data_dir.join("STORE"))?;
-    Ok(said.contains("\nformat 2\n"))
+/// The cluster version that a store has noted. A binary that does not speak it refuses the store.
+fn store_version(data_dir: &Path) -> Result<u64> {
+    let identity = std::fs::read_to_string(data_dir.join("STORE"))?;
+    Ok(identity.lines().find_map(|line| line.strip_prefix("version ")).map_or(Ok(u64::from(Version::OLDEST.0)), str::parse)?)
+}
+
+fn restart(server: &mut Server) -> Result<()> {
+    server.terminate()?;
+    ensure!(server.wait_end(Duration::from_secs(20))?, "drain failed");
+    server.restart()?;
+    server.wait_ready(Duration::from_secs(30)).map(drop)
 }
 
 fn version(http_port: u16) -> Option<u64> {
@@ -85,52 +97,51 @@ fn open_to_others(path: &Path) -> Result<String> {
     Ok(String::from_utf8(found.stdout)?)
 }
 
-/// Opens a store of d809c621 twice: at its cluster version, as during a rolling upgrade, and with the upgrade finished.
-fn store_of_d809c621_opens_whole(name: &str, sql_port: u16) -> Result<()> {
-    for (finish_after, expected) in [("1h", Version::GATEWAY_LEASES), ("0s", Version::NEWEST)] {
-        let scratch = Scratch::new(&format!("d809c621-{name}"))?;
-        let options = unpack("d809c621", name, &scratch, sql_port)?.flag("--locality", "region=eu-west");
-        let identity_file = options.data_dir.join("STORE");
-        let server = Server::start_ready(options.flag("--finish-upgrade-after", finish_after))?;
-        wait_until("the cluster version", Duration::from_secs(30), || version(server.http_port()) == Some(u64::from(expected.0)))?;
-        ensure_no_findings(&server)?;
-        answers_as_released(sql_port, "d809c621-questions", name)?;
-        ensure_no_findings(&server)?;
-        let identity = std::fs::read_to_string(identity_file)?;
-        let is_as_released = identity.contains("\nformat 3\n") && identity.contains("\nversion 8\n");
-        ensure!(is_as_released || expected > Version::GATEWAY_LEASES, "the released binary can no longer open the store:\n{identity}");
-    }
-    Ok(())
+fn ensure_store_is_whole(server: &Server, sql_port: u16, questions: &str, name: &str) -> Result<()> {
+    ensure_no_findings(server)?;
+    answers_as_released(sql_port, questions, name)?;
+    ensure_no_findings(server)
 }
 
+/// Version 8 has no encrypted stores, so the key is refused until the store has risen.
 #[test]
-fn the_stopped_store_of_d809c621_opens_whole() -> Result<()> {
-    store_of_d809c621_opens_whole("stopped", port(990))
+fn the_stopped_store_of_d809c621_opens_whole_and_can_then_be_encrypted() -> Result<()> {
+    let (scratch, sql_port) = (Scratch::new("d809c621-stopped")?, port(990));
+    let (plain, key_file) =
+        (unpack("d809c621", "stopped", &scratch, sql_port)?.flag("--locality", "region=eu-west"), scratch.path().join("key"));
+    std::fs::write(&key_file, format!("{:064x}\n", 1))?;
+    let (data_dir, encrypted) = (plain.data_dir.clone(), plain.clone().flag("--encryption-key", &key_file.display().to_string()));
+    let mut refused = Server::start(encrypted.clone())?;
+    ensure!(!refused.wait_end(Duration::from_secs(30))? && refused.log().contains("once without the key"), "{}", refused.log());
+    ensure!(store_version(&data_dir)? == 8);
+
+    let mut server = Server::start_ready(plain)?;
+    ensure!(store_version(&data_dir)? == OLDEST_SERVED);
+    *server.options_mut() = encrypted;
+    restart(&mut server)?;
+    ensure!(std::fs::read_to_string(data_dir.join("STORE"))?.contains("\nformat 4\n"), "the store is not encrypted");
+    ensure_store_is_whole(&server, sql_port, "d809c621-questions", "the stopped store")
 }
 
 #[test]
 fn the_killed_store_of_d809c621_opens_whole() -> Result<()> {
-    store_of_d809c621_opens_whole("killed", port(992))
+    let (scratch, sql_port) = (Scratch::new("d809c621-killed")?, port(992));
+    let server = start_upgraded(unpack("d809c621", "killed", &scratch, sql_port)?.flag("--locality", "region=eu-west"))?;
+    ensure_store_is_whole(&server, sql_port, "d809c621-questions", "the killed store")
 }
 
-/// Each store is opened twice: at cluster version 7, as during a rolling upgrade, and with the upgrade finished.
 #[test]
 fn stores_of_f8569f15_open_whole() -> Result<()> {
-    for (name, finishes) in [("stopped", false), ("killed", false), ("stopped", true), ("killed", true)] {
+    for (name, finish_after, expected) in [("stopped", "1h", OLDEST_SERVED), ("killed", "0s", NEWEST)] {
         let scratch = Scratch::new("f8569f15")?;
         let audit = scratch.path().join("audit.json");
         let options = unpack("f8569f15", name, &scratch, port(980))?.flag("--locality", "region=eu-west");
-        let options = options.flag("--finish-upgrade-after", if finishes { "0s" } else { "1h" });
+        let options = options.flag("--finish-upgrade-after", finish_after);
         let (data_dir, options) = (options.data_dir.clone(), options.flag("--audit-log", audit.to_str().context("a path in UTF-8")?));
-        let has_format_3 = || std::fs::read_to_string(data_dir.join("STORE")).is_ok_and(|identity| identity.contains("\nformat 3\n"));
-        ensure!(has_format_3() && !open_to_others(&data_dir)?.is_empty(), "this is not a store as f8569f15 leaves it");
+        ensure!(store_version(&data_dir)? == 7 && !open_to_others(&data_dir)?.is_empty(), "this is not a store as f8569f15 leaves it");
         let server = Server::start_ready(options)?;
-        let expected = Some(if finishes { NEWEST } else { 7 });
-        wait_until("the cluster version", Duration::from_secs(30), || version(server.http_port()) == expected)?;
-        ensure_no_findings(&server)?;
-        answers_as_released(port(980), "f8569f15-questions", name)?;
-        ensure_no_findings(&server)?;
-        ensure!(finishes || has_format_3(), "the released binary can no longer open the store");
+        wait_until("the cluster version", Duration::from_secs(30), || version(server.http_port()) == Some(expected))?;
+        ensure_store_is_whole(&server, port(980), "f8569f15-questions", name)?;
         let open = open_to_others(&data_dir)? + &open_to_others(&audit)?;
         ensure!(open.is_empty(), "open to other users:\n{open}");
     }
@@ -144,30 +155,13 @@ fn wait_until_pinned(server: &Server) -> Result<()> {
     Ok(())
 }
 
-/// The views, defaults and policies of the release answer the same before the migration, after it, and after DDL that captures their names.
+/// The views, defaults and policies of the release answer the same during the migration, after it, and after DDL that captures their names.
 #[test]
-fn definitions_of_f8569f15_are_pinned_once_the_upgrade_is_finished() -> Result<()> {
+fn definitions_of_f8569f15_are_pinned_by_the_upgrade() -> Result<()> {
     let scratch = Scratch::new("definitions")?;
-    let mut server = Server::start_ready(unpack("f8569f15-definitions", "stopped", &scratch, port(984))?)?;
+    let server = Server::start_ready(unpack("f8569f15-definitions", "stopped", &scratch, port(984))?)?;
     let answers = |when: &str| answers_as_released(port(984), "f8569f15-definitions-questions", when);
-    let restart = |server: &mut Server| -> Result<()> {
-        server.terminate()?;
-        ensure!(server.wait_end(Duration::from_secs(20))?, "drain failed");
-        server.restart()?;
-        server.wait_ready(Duration::from_secs(30)).map(drop)
-    };
-    answers("at version 7")?;
-    for statement in ["LISTEN news", "NOTIFY news", "SELECT pg_notify('news', '')"] {
-        ensure!(sql(port(984), statement)?.contains("during an upgrade is not supported"), "{statement} at version 7");
-    }
-    ensure!(sql(port(984), "UNLISTEN news")?.is_empty());
-    // The released binary must be able to read what is written now.
-    ensure!(sql(port(984), "CREATE VIEW early AS SELECT id FROM shop.stock WHERE kind::text <> 'x'")?.is_empty());
-    let stored = || sql(port(984), "SELECT ev_action FROM pg_rewrite WHERE ev_class = 'early'::regclass");
-    ensure!(stored()?.contains("SELECT id FROM shop.stock WHERE kind::TEXT <> 'x'"), "{}", stored()?);
-
-    server.options_mut().flags.extend(["--finish-upgrade-after", "0s"].map(str::to_owned));
-    restart(&mut server)?;
+    answers("during the migration")?;
     wait_until_pinned(&server)?;
     answers("after the migration")?;
     ensure!(sql(port(984), "LISTEN news; NOTIFY news")?.contains("Asynchronous notification \"news\""));
@@ -184,24 +178,19 @@ fn definitions_of_f8569f15_are_pinned_once_the_upgrade_is_finished() -> Result<(
     ensure_no_findings(&server)
 }
 
+/// A node on the store with `stores/f8569f15-migrations-contents.sql`.
+fn start_migrating(scratch: &Scratch, sql_port: u16) -> Result<Server> {
+    let server = Server::start_ready(unpack("f8569f15-migrations", "stopped", scratch, sql_port)?.flag("--locality", "region=eu-west"))?;
+    answers_as_released(sql_port, "f8569f15-migrations-questions", "during the migration")?;
+    Ok(server)
+}
+
 /// Version 7 ignores collations in stored expressions. The upgrade rebuilds its indexes, and leaves its rows in their partitions.
 #[test]
 fn rows_stored_without_collations_are_found_after_the_upgrade() -> Result<()> {
     let scratch = Scratch::new("collations")?;
-    let mut server = Server::start_ready(unpack("f8569f15-definitions", "stopped", &scratch, port(986))?)?;
+    let server = start_migrating(&scratch, port(986))?;
     let answers = |statement: &str, expected: &str| same(&sql(port(986), statement)?, expected, statement);
-    let set_up = r#"CREATE TABLE word (c text COLLATE "C"); CREATE INDEX word_lower ON word (lower(c));
-        CREATE TABLE split (c text COLLATE "C") PARTITION BY LIST (lower(c));
-        CREATE TABLE small PARTITION OF split FOR VALUES IN ('é'); CREATE TABLE other PARTITION OF split DEFAULT;
-        INSERT INTO word VALUES ('É'); INSERT INTO split VALUES ('É')"#;
-    answers(set_up, "")?;
-    answers("SELECT c FROM word WHERE lower(c) = 'É'", "É")?;
-
-    server.options_mut().flags.extend(["--finish-upgrade-after", "0s"].map(str::to_owned));
-    server.terminate()?;
-    ensure!(server.wait_end(Duration::from_secs(20))?, "drain failed");
-    server.restart()?;
-    server.wait_ready(Duration::from_secs(30))?;
     let is_rebuilt = |line: &str| line.contains("rebuilding an index") && line.contains("word_lower");
     wait_until("the rebuild", Duration::from_secs(30), || server.log().lines().any(is_rebuilt))?;
     let is_whole = || sql(port(986), "SELECT bt_index_check('word_lower')").is_ok_and(|said| said.is_empty());
@@ -218,23 +207,10 @@ fn rows_stored_without_collations_are_found_after_the_upgrade() -> Result<()> {
 #[test]
 fn tables_with_blank_padded_attributes_are_rewritten_by_the_upgrade() -> Result<()> {
     let scratch = Scratch::new("padded")?;
-    let mut server = Server::start_ready(unpack("f8569f15-definitions", "stopped", &scratch, port(978))?)?;
+    let mut server = start_migrating(&scratch, port(978))?;
     let answers = |statement: &str, expected: &str| same(&sql(port(978), statement)?, expected, statement);
-    let restart = |server: &mut Server| -> Result<()> {
-        server.terminate()?;
-        ensure!(server.wait_end(Duration::from_secs(20))?, "drain failed");
-        server.restart()?;
-        server.wait_ready(Duration::from_secs(30)).map(drop)
-    };
     let lookup = |table: &str| format!("SELECT k FROM {table} WHERE k = '(a,1)'::padded");
     let is_found = |table: &str| sql(port(978), &lookup(table)).is_ok_and(|row| row == "(\"a \",1)");
-    answers("CREATE TYPE padded AS (c bpchar, n int)", "")?;
-    answers("CREATE TABLE single (k padded PRIMARY KEY); CREATE TABLE twins (id int, k padded UNIQUE)", "")?;
-    answers(r#"INSERT INTO single VALUES ('("a ",1)'); INSERT INTO twins VALUES (1, '("a ",1)'), (2, '("a  ",1)')"#, "")?;
-    answers(&lookup("single"), "")?;
-
-    server.options_mut().flags.extend(["--finish-upgrade-after", "0s"].map(str::to_owned));
-    restart(&mut server)?;
     wait_until("the rewrite", Duration::from_secs(60), || is_found("single"))?;
     ensure!(sql(port(978), "INSERT INTO single VALUES ('(a,1)')")?.contains("duplicate key"));
     let is_reported = |line: &str| line.contains("is not rewritten") && line.contains("twins");
@@ -247,31 +223,23 @@ fn tables_with_blank_padded_attributes_are_rewritten_by_the_upgrade() -> Result<
     answers("SELECT bt_index_check('twins_k_key')", "")
 }
 
-/// An index of version 7 keeps byte order until REINDEX, and the template databases come with version 8.
+/// An index of version 7 keeps byte order until REINDEX, and the upgrade creates the template databases.
 #[test]
-fn sort_keys_and_templates_wait_for_the_upgrade() -> Result<()> {
+fn an_old_index_gets_sort_keys_by_reindex() -> Result<()> {
     let scratch = Scratch::new("sort-keys")?;
-    let mut server = Server::start_ready(unpack("f8569f15-definitions", "stopped", &scratch, port(988))?)?;
+    let _server = start_migrating(&scratch, port(988))?;
     let answers = |statement: &str, expected: &str| same(&sql(port(988), statement)?, expected, statement);
-    let (page, templates) = ("SELECT w FROM word WHERE w > 'a' ORDER BY w LIMIT 2", "SELECT count(*) FROM pg_database WHERE datistemplate");
+    let (page, templates) =
+        ("SELECT w FROM swedish WHERE w > 'a' ORDER BY w LIMIT 2", "SELECT count(*) FROM pg_database WHERE datistemplate");
     let pages = |is_sorted: bool| {
         let plan = sql(port(988), &format!("EXPLAIN {page}"))?;
         ensure!(plan.contains("Sort") == is_sorted, "{plan}");
         answers(page, "A\nb")?;
-        answers("INSERT INTO word VALUES ('b') ON CONFLICT (w) DO NOTHING RETURNING w", "")
+        answers("INSERT INTO swedish VALUES ('b') ON CONFLICT (w) DO NOTHING RETURNING w", "")
     };
-    answers(r#"CREATE TABLE word (w text COLLATE "sv-x-icu" UNIQUE); INSERT INTO word VALUES ('ä'), ('b'), ('A'), ('a'), ('Z')"#, "")?;
-    pages(true)?;
-    answers(templates, "0")?;
-
-    server.options_mut().flags.extend(["--finish-upgrade-after", "0s"].map(str::to_owned));
-    server.terminate()?;
-    ensure!(server.wait_end(Duration::from_secs(20))?, "drain failed");
-    server.restart()?;
-    server.wait_ready(Duration::from_secs(30))?;
     wait_until("the templates", Duration::from_secs(60), || sql(port(988), templates).is_ok_and(|count| count == "2"))?;
     pages(true)?;
-    answers("REINDEX TABLE word", "")?;
+    answers("REINDEX TABLE swedish", "")?;
     pages(false)
 }
 
@@ -311,14 +279,14 @@ fn the_damage_that_f8569f15_left_is_found_and_repaired() -> Result<()> {
 
 /// `scripts/store-fixture` has made them with the binary of commit 889f304.
 #[test]
-fn stores_of_the_release_before_open_whole() -> Result<()> {
+fn stores_of_889f304_open_whole() -> Result<()> {
     for (name, at) in [("stopped", 960), ("killed", 962)] {
         let scratch = Scratch::new(name)?;
         let options = unpack("889f304", name, &scratch, port(at))?;
         let mut server = Server::start_ready(options.clone())?;
         ensure_no_findings(&server)?;
         answers_as_released(port(at), "questions", name)?;
-        ensure!(may_go_back(&options.data_dir)?, "the old binary can open the store no more");
+        ensure!(store_version(&options.data_dir)? == OLDEST_SERVED);
         server.terminate()?;
         ensure!(server.wait_end(Duration::from_secs(20))?, "drain failed");
         if name == "stopped" {
@@ -332,7 +300,7 @@ fn stores_of_the_release_before_open_whole() -> Result<()> {
             server.restart()?;
             server.wait_ready(Duration::from_secs(30))?;
             wait_until("the version rises", Duration::from_secs(30), || version(port(at + 1)) == Some(NEWEST))?;
-            ensure!(!may_go_back(&options.data_dir)?);
+            ensure!(store_version(&options.data_dir)? == NEWEST);
             wait_until_pinned(&server)?;
             let login = |password: &str, statement: &str| {
                 let url = format!("host=127.0.0.1 port={} user=reader dbname=defaultdb sslmode=require", port(at));
@@ -359,115 +327,7 @@ fn same(found: &str, expected: &str, store: &str) -> Result<()> {
     Ok(())
 }
 
-struct Trio {
-    servers: Vec<Server>,
-}
-
-impl Trio {
-    const FIRST: u16 = 964;
-
-    fn sql(node: usize) -> u16 {
-        port(Self::FIRST + 4 * node as u16)
-    }
-
-    fn rpc(node: usize) -> String {
-        format!("127.0.0.1:{}", Self::sql(node) + 2)
-    }
-
-    fn start(directory: &Path) -> Result<Trio> {
-        let join: Vec<String> = (0..3).map(Self::rpc).collect();
-        let start = |node: usize| {
-            let home = directory.join(format!("n{node}"));
-            std::fs::create_dir_all(&home)?;
-            let options = ServerOptions { command: "start", env: old(), ..ServerOptions::single(&home, Self::sql(node)) };
-            Server::start(options.flag("--rpc-listen", &join[node]).flag("--join", &join.join(",")).flag("--shared-host-clock", ""))
-        };
-        Ok(Trio { servers: (0..3).map(start).collect::<Result<_>>()? })
-    }
-
-    /// Replaces a node's binary.
-    fn replace(&mut self, node: usize, env: Vec<(String, String)>) -> Result<()> {
-        let server = &mut self.servers[node];
-        server.terminate()?;
-        ensure!(server.wait_end(Duration::from_secs(20))?, "drain failed");
-        server.options_mut().env = env;
-        server.restart()
-    }
-
-    fn ready(&mut self, node: usize) -> Result<()> {
-        self.servers[node].wait_ready(Duration::from_secs(60)).map(drop)
-    }
-}
-
-/// What makes today's binary one that speaks version 6 alone.
-fn old() -> Vec<(String, String)> {
-    vec![("MERIDIAN_NEWEST_VERSION".into(), "6".into())]
-}
-
 fn meridian(arguments: &[&str]) -> Result<(bool, String)> {
     let output = Command::new(binary()).args(arguments).output()?;
     Ok((output.status.success(), format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))))
-}
-
-#[test]
-fn nodes_are_replaced_one_by_one_and_can_go_back_until_the_upgrade_is_finished() -> Result<()> {
-    let scratch = Scratch::new("upgrade")?;
-    let mut trio = Trio::start(scratch.path())?;
-    let (done, said) = meridian(&["init", "--host", &Trio::rpc(0)])?;
-    ensure!(done, "{said}");
-    (0..3).try_for_each(|node| trio.ready(node))?;
-    sql(
-        Trio::sql(0),
-        "CREATE TABLE t (a int PRIMARY KEY, b int); CREATE INDEX i ON t (b); INSERT INTO t SELECT n, n FROM generate_series(1, 100) n",
-    )?;
-    let written = |count: &str, node: usize| -> Result<()> {
-        let found = sql(Trio::sql(node), "SELECT count(b) FROM t WHERE b % 1 = 0")?;
-        ensure!(found == count, "node {node}: {found}");
-        Ok(())
-    };
-
-    trio.replace(1, vec![])?;
-    trio.ready(1)?;
-    ensure!(sql(Trio::sql(1), "INSERT INTO t VALUES (101, 101)")?.is_empty());
-    (0..3).try_for_each(|node| written("101", node))?;
-    // What only the newer release understands waits, and says for what.
-    let early = sql(Trio::sql(1), "COMMENT ON INDEX i IS 'by b'")?;
-    ensure!(early.contains("finish the upgrade"), "{early}");
-    let early = sql(Trio::sql(1), "CREATE EXTENSION ltree")?;
-    ensure!(early.contains("needs cluster version 8"), "{early}");
-    let (finished, said) = meridian(&["upgrade", "finish", "--host", &Trio::rpc(1)])?;
-    ensure!(!finished && said.contains("speaks version 6 and no newer one"), "{said}");
-    // And back.
-    trio.replace(1, old())?;
-    trio.ready(1)?;
-    written("101", 1)?;
-
-    for node in 0..3 {
-        trio.replace(node, vec![])?;
-        trio.ready(node)?;
-    }
-    ensure!((0..3).all(|node| version(Trio::sql(node) + 1) == Some(6)), "it has risen before it was told to");
-    let mut said = String::new();
-    wait_until("the upgrade is finished", Duration::from_secs(30), || {
-        meridian(&["upgrade", "finish", "--host", &Trio::rpc(2)]).is_ok_and(|(finished, words)| {
-            said = words;
-            finished
-        })
-    })
-    .with_context(|| said.clone())?;
-    wait_until("every node has the new version", Duration::from_secs(10), || {
-        (0..3).all(|node| version(Trio::sql(node) + 1) == Some(NEWEST))
-    })?;
-    ensure!(sql(Trio::sql(0), "COMMENT ON INDEX i IS 'by b'")?.is_empty());
-    ensure!(sql(Trio::sql(2), "SELECT obj_description('i'::regclass)")? == "by b");
-
-    // The way back is closed, says so, and costs nothing.
-    trio.replace(0, old())?;
-    ensure!(!trio.servers[0].wait_end(Duration::from_secs(30))?, "the old binary opened the store");
-    let log = trio.servers[0].log();
-    ensure!(log.contains("speaks up to 6: run a newer version"), "{log}");
-    trio.servers[0].options_mut().env = vec![];
-    trio.servers[0].restart()?;
-    trio.ready(0)?;
-    written("101", 0)
 }

@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use meridian_tests::process::{Scratch, Server, port};
 
 use super::fixtures::{ensure_slot_delivers_once, restore_backup, start_upgraded, unpack_encrypted_store, unpack_store};
-use super::{answers_as_released, ensure_no_findings, psql, same, sql};
+use super::{OLDEST_SERVED, answers_as_released, ensure_no_findings, psql, same, sql, store_version};
 
 const RELEASE: &str = "1b53b990";
 
@@ -35,18 +35,16 @@ fn ensure_contents(server: &Server, sql_port: u16, name: &str) -> Result<()> {
     ensure_no_findings(server)
 }
 
-/// The node stays at the release's cluster version, as during a rolling upgrade.
+/// The upgrade is not finished, so the node rises only to version 10.
 #[test]
 fn the_stopped_store_opens_whole() -> Result<()> {
     let (scratch, sql_port) = (Scratch::new("1b53b990-stopped")?, port(994));
     let options = unpack_store(RELEASE, "stopped", &scratch, sql_port)?;
-    let identity_file = options.data_dir.join("STORE");
+    let data_dir = options.data_dir.clone();
     let server = Server::start_ready(options)?;
     ensure_slot_delivers_once(RELEASE, &server, sql_port)?;
     ensure_contents(&server, sql_port, "the stopped store")?;
-    let identity = std::fs::read_to_string(identity_file)?;
-    let is_as_released = identity.contains("\nformat 3\n") && identity.contains("\nversion 9\n");
-    ensure!(is_as_released, "the released binary can no longer open the store:\n{identity}");
+    ensure!(store_version(&data_dir)? == OLDEST_SERVED);
     Ok(())
 }
 
