@@ -10,7 +10,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use bytes::Bytes;
 use meridian_clock::Timestamp;
 use meridian_storage::{Key, Span};
 use parking_lot::Mutex;
@@ -52,8 +51,6 @@ pub struct Notes {
     /// Whether the network has repeated requests. No stream does that on its own; whoever is refused for a reason that passes (a full disk) may then have been
     /// through with the copy.
     pub repeats: AtomicBool,
-    /// What gateways last knew of rows that they take for granted.
-    pub known: Mutex<BTreeMap<(usize, Key), Bytes>>,
     scans: Mutex<Vec<Scanned>>,
     pasts: Mutex<Vec<Past>>,
     lies: Mutex<Vec<Lie>>,
@@ -66,7 +63,6 @@ impl Notes {
             history,
             truth,
             repeats: AtomicBool::new(false),
-            known: Mutex::default(),
             scans: Mutex::default(),
             pasts: Mutex::default(),
             lies: Mutex::default(),

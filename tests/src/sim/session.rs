@@ -9,7 +9,7 @@ use bytes::Bytes;
 use meridian_clock::Timestamp;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
-use meridian_txn::api::{Columns, Expect, Fingerprint, Get, Got, Known, KvError, LockStrength, LockWait, Locking, Scan, TxnOptions};
+use meridian_txn::api::{Columns, Expect, Get, Got, KvError, LockStrength, LockWait, Locking, Scan, TxnOptions};
 use meridian_txn::{Kv, Txn};
 
 use super::history::{Op, Outcome, TxnId, VersionId, decode, encode};
@@ -38,8 +38,6 @@ pub struct Session {
     pub long: Option<Duration>,
     operations: usize,
     begun: Timestamp,
-    /// A row that was taken for granted, and its value.
-    trusted: Option<(Key, Bytes)>,
 }
 
 impl Session {
@@ -61,19 +59,7 @@ impl Session {
         let id = notes.history.begin(kind, gateway, begun);
         let mut txn = kv.begin(TxnOptions { read_only, ..Default::default() });
         txn.begin_statement();
-        Session {
-            notes: notes.clone(),
-            gateway,
-            kind,
-            txn,
-            id,
-            doing,
-            pace: Duration::ZERO,
-            long: None,
-            operations: 0,
-            begun,
-            trusted: None,
-        }
+        Session { notes: notes.clone(), gateway, kind, txn, id, doing, pace: Duration::ZERO, long: None, operations: 0, begun }
     }
 
     /// Its name.
@@ -97,7 +83,7 @@ impl Session {
     /// The same transaction again, as after a conflict.
     pub fn restart(&mut self) {
         self.txn.restart();
-        (self.operations, self.trusted) = (0, None);
+        self.operations = 0;
         self.txn.begin_statement();
         self.id = self.notes.history.begin(self.kind, self.gateway, (self.notes.truth)());
     }
@@ -127,43 +113,6 @@ impl Session {
     /// Whether it has, so that what seems wrong may only be old.
     pub fn has_guessed(&self) -> bool {
         self.txn.has_guessed()
-    }
-
-    /// Takes what this gateway last knew of a row for granted, while it is being looked at; or reads it. Answers which.
-    pub async fn trust(&mut self, key: &Key) -> Result<bool, KvError> {
-        self.think().await;
-        self.doing(|| format!("takes {key:?} for granted"));
-        let place = (self.gateway, key.clone());
-        if let Some(value) = self.notes.known.lock().get(&place).cloned() {
-            let known = Known { key: key.clone(), value: Some(Fingerprint::of(Some(&value))) };
-            if self.txn.presume(&known) {
-                self.txn.rely_on(&Arc::from([known.clone()]), Some(&known), Timestamp::ZERO);
-                self.trusted = Some((key.clone(), value));
-                return Ok(true);
-            }
-        }
-        let got = self.txn.get(vec![Get { key: key.clone(), columns: Columns::All, lock: None }]).await?;
-        let Some(Got::Value(value)) = got.into_iter().next() else { return Err(KvError::Internal("a read without an answer".into())) };
-        if let Some(value) = &value {
-            self.notes.known.lock().insert(place, value.clone());
-        }
-        self.saw(key, value);
-        Ok(false)
-    }
-
-    /// Whether what was taken for granted is so. Nothing that was read beside it may be told before.
-    pub async fn confirm(&mut self) -> Result<bool, KvError> {
-        let right = self.txn.confirm().await?;
-        if !right {
-            self.forget_trusted();
-        }
-        Ok(right)
-    }
-
-    fn forget_trusted(&mut self) {
-        if let Some((key, _)) = self.trusted.take() {
-            self.notes.known.lock().remove(&(self.gateway, key));
-        }
     }
 
     /// Reads all rows of a span, in pages.
@@ -213,7 +162,7 @@ impl Session {
     }
 
     /// Lays new rows early.
-    pub async fn lay(&mut self, within: &Span, keys: &[Key], keep: bool) -> Result<(), KvError> {
+    pub async fn lay(&mut self, within: &Span, keys: &[Key]) -> Result<(), KvError> {
         self.think().await;
         self.doing(|| format!("lays {} rows from {:?}", keys.len(), keys.first()));
         if !self.txn.can_lay(within) {
@@ -225,7 +174,7 @@ impl Session {
             self.notes.history.op(self.id, Op::Write(key.clone(), version));
             rows.push((key.clone(), encode(version, b"")));
         }
-        self.txn.lay(within, rows, keep).await?;
+        self.txn.lay(rows).await?;
         self.txn.begin_statement();
         Ok(())
     }
@@ -260,11 +209,6 @@ impl Session {
         }
         let outcome = self.txn.commit().await;
         self.doing(|| "is over".into());
-        if outcome.is_err() {
-            self.forget_trusted();
-        } else if let Some((key, value)) = &self.trusted {
-            self.notes.history.op(self.id, Op::Read(key.clone(), Some(decode(value).0)));
-        }
         let end = match &outcome {
             Ok(at) => Outcome::Committed(*at),
             Err(KvError::Ambiguous(why)) => Outcome::Unknown(why.clone()),

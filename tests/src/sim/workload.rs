@@ -12,14 +12,14 @@
 //!   mixed      reads here, writes there                          (the graph, over several ranges)
 //!   loads      rows in two places, laid early in portions        all or none; a row of one's own never exists already (C8)
 //!   relay      a row that all look at, one of its own elsewhere  (the graph): what recovery does to a commit that is only late. A client of its own
-//!   schema     two rows that change together             (the graph) with those who take the first for granted: what SQL does with its catalog
+//!   schema     two rows that change together             (the graph) with those who read one after the other
 //!   past       all rows of a workload as of some time ago        exactly what stands at that timestamp in the end (`notes`)
 //! ```
 
 use bytes::Bytes;
 use meridian_clock::Rng;
 use meridian_storage::{Key, Span};
-use meridian_txn::api::{Expect, KvError, Locking, RetryCause};
+use meridian_txn::api::{Expect, KvError, Locking};
 use rand::Rng as _;
 use rand::seq::SliceRandom as _;
 
@@ -71,8 +71,8 @@ pub enum Kind {
     Own,
     /// Change both rows of the schema.
     Schema,
-    /// Take one for granted, and read the other.
-    Trust,
+    /// Read one, and then the other.
+    ReadSchema,
 }
 
 impl Kind {
@@ -115,7 +115,7 @@ impl Kind {
 
     /// One of those about the schema.
     pub fn draw_schema(rng: &mut Rng) -> Kind {
-        if rng.random_bool(0.15) { Kind::Schema } else { Kind::Trust }
+        if rng.random_bool(0.15) { Kind::Schema } else { Kind::ReadSchema }
     }
 
     /// Whether it only reads, and says so.
@@ -144,7 +144,7 @@ impl Kind {
             Kind::Glance => "glance",
             Kind::Own => "own",
             Kind::Schema => "schema",
-            Kind::Trust => "trust",
+            Kind::ReadSchema => "read-schema",
         }
     }
 }
@@ -283,16 +283,12 @@ impl Script {
                 }
                 Ok(Checked)
             }
-            Kind::Trust => {
+            Kind::ReadSchema => {
                 let [first, second] = schema();
-                let trusts = session.trust(&first).await?;
+                session.read(&[first], None).await?;
                 session.read(&[second], None).await?;
                 if rng.random_bool(0.5) {
-                    // Whoever writes is told by the commit.
                     return own(session).await;
-                }
-                if trusts && !session.confirm().await? {
-                    return Err(Stop::Kv(RetryCause::ReadChanged.at(first)));
                 }
                 Ok(Checked)
             }
@@ -430,15 +426,15 @@ async fn load(session: &mut Session, rng: &mut Rng) -> Result<Checked, Stop> {
     if rng.random_bool(0.3) {
         session.scan(span("load/"), 0).await?;
     }
-    let keep = rng.random_bool(0.5);
+    let reads_back = rng.random_bool(0.5);
     for portion in 0..rng.random_range(1..=3) {
         for half in ["load", "daol"] {
             let rows: Vec<Key> = (0..20).map(|n| row(half, portion * 20 + n)).collect();
-            session.lay(&span(&format!("{half}/")), &rows, keep).await?;
+            session.lay(&span(&format!("{half}/")), &rows).await?;
         }
     }
     session.settle_laid().await?;
-    if keep && rng.random_bool(0.5) {
+    if reads_back && rng.random_bool(0.5) {
         session.read(&[row("load", 3), row("daol", 4)], if rng.random_bool(0.5) { FOR_UPDATE } else { None }).await?;
         session.write(&row("load", 3), b"", Expect::AsRead).await?;
     }
