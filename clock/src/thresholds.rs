@@ -256,8 +256,6 @@ thresholds! {
     PERIOD_PAGE_ROWS: u64 = 1024, 2;
     /// Rows of one step of an index build or a rewrite.
     BACKFILL_ROWS: u64 = 2000, 16;
-    /// The same for an inverted index.
-    INVERTED_BACKFILL_ROWS: u64 = 200, 8;
     /// Rows, index entries or sort records of one step of the consistency check.
     CHECK_STEP_ROWS: usize = 1024, 16;
 

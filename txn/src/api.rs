@@ -28,14 +28,14 @@ use meridian_storage::{Key, Span, Version};
 pub use meridian_txn_error::{KvError, ProgramError, RetryCause};
 use serde::{Deserialize, Serialize};
 
-pub use self::calls::{CallFailure, CallHandler, FORWARDED_CALLS};
+pub use self::calls::{CallFailure, CallHandler};
 pub use self::change_log::{ChangeChunk, ChangeStore, PolledCommits, RecordReader, RecordedCommit};
 pub use self::lock_mode::{LockMode, ObjectLock};
 pub(crate) use self::notifications::{Delivery, QueueShare};
 pub use self::notifications::{Inbox, Notification, NotificationLoss, NotificationQueue};
 pub use self::object_locks::{LockCover, ObjectLockInfo, Queueing};
 pub use self::snapshot_hold::SnapshotHold;
-pub use self::transaction_ids::{OPEN_IDS, OpenIds};
+pub use self::transaction_ids::OpenIds;
 pub use crate::counter::{CountRule, CountState, Numbers};
 pub use crate::digest::Columns;
 use crate::digest::{self, Digest};
@@ -67,12 +67,6 @@ pub struct TxnOptions {
 
 /// The cluster version from which leaseholders check locks at the commit (R1), release them by span and list them.
 pub const LOCK_CHECKS: Version = Version::GATEWAY_LEASES;
-
-/// The cluster version from which gateways exchange notifications.
-pub const NOTIFICATIONS: Version = Version::GATEWAY_LEASES;
-
-/// The cluster version from which leaseholders answer [`Kv::export`] and [`Kv::ingest`].
-pub const BACKUPS: Version = Version::SPILLED_WRITES;
 
 /// The row-lock strengths of PostgreSQL, weakest first, with its compatibility table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -362,7 +356,7 @@ pub fn who(attempt: AttemptId) -> (NodeId, Timestamp) {
 }
 
 /// Locks of sessions live below this prefix (see `coordinator::session_locks`), as storage's map of the key space has it.
-pub const SESSION_LOCK_PREFIX: u8 = meridian_storage::key::SESSION_PREFIX;
+pub(crate) const SESSION_LOCK_PREFIX: u8 = meridian_storage::key::SESSION_PREFIX;
 
 /// The name of a session's lock by its key in the lock table.
 pub(crate) fn lock_name(key: &[u8]) -> Option<&[u8]> {
@@ -434,4 +428,4 @@ pub struct RangeInfo {
 pub const DEADLOCK_TIMEOUT: Duration = Duration::from_millis(40);
 
 /// Locks that one node shows.
-pub const LOCKS_SHOWN_MAX: usize = 20_000;
+pub(crate) const LOCKS_SHOWN_MAX: usize = 20_000;

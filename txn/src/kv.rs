@@ -7,14 +7,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use meridian_clock::Timestamp;
-use meridian_replication::api::{Directory, NodeId, RangeHost};
+use meridian_replication::api::NodeId;
 use meridian_replication::store::CLOSED_LAG;
-use meridian_replication::transport::Transport;
 use meridian_storage::mvcc::{Export, ExportPage};
 use meridian_storage::{ActiveVersion, Key, Span};
 
 use crate::api::{
-    BACKUPS, CallFailure, CallHandler, CountRule, DEADLOCK_TIMEOUT, Grant, HotRange, KvError, LockInfo, LockWait, NodeInfo, Notification,
+    CallFailure, CallHandler, CountRule, DEADLOCK_TIMEOUT, Grant, HotRange, KvError, LockInfo, LockWait, NodeInfo, Notification,
     NotificationQueue, ObjectLockInfo, ProgramEvaluator, RangeInfo, SessionId, Standing, TxnOptions,
 };
 use crate::broadcast::Broadcast;
@@ -117,11 +116,6 @@ impl Kv {
     /// The number of transactions of this gateway that others may be waiting for.
     pub fn live_transactions(&self) -> usize {
         self.gateway.router.registry.len()
-    }
-
-    /// Nodes of older releases cannot decode these requests.
-    fn check_backups(&self) -> Result<(), KvError> {
-        if self.version.allows(BACKUPS) { Ok(()) } else { Err(KvError::Internal(format!("backups need cluster version {BACKUPS}"))) }
     }
 
     /// Begins a transaction: `L = now().latest`. Sends nothing.
@@ -240,26 +234,20 @@ impl Kv {
     }
 
     /// Reads one page of committed versions, outside of transactions (B1). The caller keeps a transaction open that reads at [`Export::oldest`], if that
-    /// may become older than the TTL. Only from [`BACKUPS`] on.
+    /// may become older than the TTL.
     pub fn export<'a>(&'a self, export: &'a Export) -> BoxFuture<'a, Result<ExportPage, KvError>> {
-        Box::pin(async move {
-            self.check_backups()?;
-            self.gateway.export(export).await
-        })
+        Box::pin(async move { self.gateway.export(export).await })
     }
 
     /// The spans of the ranges that this node leads, in no order. `true`: the range has no version between the two timestamps of
     /// `changes`, now and later (B1). Sends nothing, and waits for no transaction.
     pub fn led_spans(&self, changes: Option<(Timestamp, Timestamp)>) -> BoxFuture<'_, Result<Vec<(Span, bool)>, KvError>> {
-        Box::pin(async move {
-            self.check_backups()?;
-            Ok(self.gateway.led_spans(changes).await)
-        })
+        Box::pin(async move { Ok(self.gateway.led_spans(changes).await) })
     }
 
-    /// What [`Txn::record_change`] has stored. `None`: the cluster's version is below 10.
-    pub fn change_store(&self) -> Option<&dyn crate::api::ChangeStore> {
-        self.gateway.router.all_know(meridian_storage::Version::LARGE_CLUSTERS).then_some(&*self.gateway.router)
+    /// What [`Txn::record_change`] has stored.
+    pub fn change_store(&self) -> &dyn crate::api::ChangeStore {
+        &*self.gateway.router
     }
 
     /// Waits until every clock of the cluster has passed `at` (T3).
@@ -268,12 +256,8 @@ impl Kv {
     }
 
     /// Writes values and tombstones that nobody reads yet, outside of transactions, and only under keys without a version (B2). They ascend by key.
-    /// Only from [`BACKUPS`] on.
     pub fn ingest<'a>(&'a self, entries: &'a [(Key, Option<Bytes>)]) -> BoxFuture<'a, Result<(), KvError>> {
-        Box::pin(async move {
-            self.check_backups()?;
-            self.gateway.ingest(entries).await
-        })
+        Box::pin(async move { self.gateway.ingest(entries).await })
     }
 
     /// The locks that a session will hold: none yet.
@@ -296,13 +280,13 @@ impl Kv {
         Box::pin(object_locks::list(&self.gateway))
     }
 
-    /// A listener for a session, without channels yet. Only from [`NOTIFICATIONS`] on.
+    /// A listener for a session, without channels yet.
     pub fn listener(&self, session: SessionId) -> Result<Listener, KvError> {
         Ok(Listener::new(self.gateway.clone(), session))
     }
 
     /// Announces the notifications of `txn` to the gateways that listen. The caller commits next, and passes the result to [`Publication::finish`].
-    /// Dropping the future withdraws the announcement. Only from [`NOTIFICATIONS`] on.
+    /// Dropping the future withdraws the announcement.
     pub fn publish<'a>(
         &'a self,
         session: SessionId,
@@ -347,7 +331,7 @@ impl Kv {
     }
 
     /// Sends a message to the [`CallHandler`] of a node, and waits for the answer for as long as that node can be reached. `is_trip`: a statement
-    /// waits for it. Only from [`FORWARDED_CALLS`] on.
+    /// waits for it.
     pub fn call(&self, node: NodeId, body: Vec<u8>, is_trip: bool) -> BoxFuture<'_, Result<Bytes, CallFailure>> {
         Box::pin(async move {
             if is_trip {

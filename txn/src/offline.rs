@@ -49,19 +49,9 @@ impl<'a> Replica<'a> {
     }
 }
 
-/// [`resolve_intents_with`] for stores whose closed timestamps are not known.
-pub(crate) fn resolve_intents<'a>(
-    store: &dyn Engine,
-    span: &Span,
-    until: Timestamp,
-    store_of: &dyn Fn(&[u8]) -> Option<&'a dyn Engine>,
-) -> Result<Timestamp> {
-    resolve_intents_with(store, span, until, &|key| store_of(key).map(|store| Replica::new(store, None)))
-}
-
 /// Writes the versions of the committed intents in `span` that are at or below `until`. Returns the timestamp, `until` at most, up to which the versions
 /// of the span are then complete. The span's own closed timestamp must be `until` at least.
-pub fn resolve_intents_with<'a>(
+pub fn resolve_intents<'a>(
     store: &dyn Engine,
     span: &Span,
     until: Timestamp,
@@ -158,9 +148,18 @@ mod tests {
         store.apply(&std::mem::take(&mut batch)).unwrap();
         at_anchor.inspect(|write| write(&mut batch));
         anchor_store.apply(&batch).unwrap();
-        let complete = resolve_intents(&store, &Span::all(), second(1000), &|_| at_anchor.map(|_| &anchor_store as &dyn Engine)).unwrap();
+        let complete = resolve_without_closed(&store, &Span::all(), second(1000), &|_| at_anchor.map(|_| &anchor_store as &dyn Engine)).unwrap();
         (complete, mvcc::get(&store, b"k", Timestamp::MAX).unwrap().map(|version| version.ts))
     }
+
+fn resolve_without_closed<'a>(
+    store: &dyn Engine,
+    span: &Span,
+    until: Timestamp,
+    store_of: &dyn Fn(&[u8]) -> Option<&'a dyn Engine>,
+) -> Result<Timestamp> {
+    resolve_intents(store, span, until, &|key| store_of(key).map(|store| Replica::new(store, None)))
+}
 
     #[test]
     fn an_intent_becomes_a_version_or_nothing_or_lowers_the_timestamp() {
@@ -194,7 +193,7 @@ mod tests {
             mvcc::put_record(&mut batch, b"a", ATTEMPT, &Record { status, min_ts: second(200), heartbeat: Timestamp::ZERO }.encode());
         }
         anchor_store.apply(&batch).unwrap();
-        resolve_intents_with(&store, &Span::all(), second(1000), &|_| Some(Replica::new(&anchor_store, Some(second(closed))))).unwrap()
+        resolve_intents(&store, &Span::all(), second(1000), &|_| Some(Replica::new(&anchor_store, Some(second(closed))))).unwrap()
     }
 
     #[test]

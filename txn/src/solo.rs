@@ -240,6 +240,7 @@ impl Cluster {
     }
 
     /// Says from now on, whenever it is asked, that the state of a replica has just gone. Here it never does.
+    #[cfg(test)]
     pub(crate) fn claim_removals(&self) {
         self.removing.store(1, Ordering::SeqCst);
     }

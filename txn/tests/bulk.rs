@@ -87,11 +87,11 @@ async fn count(txn: &mut Txn) -> usize {
     found
 }
 
-async fn load(txn: &mut Txn, keep: bool) {
+async fn load(txn: &mut Txn) {
     let all = rows(0..ROWS);
     for portion in all.chunks(64) {
         assert!(txn.can_lay(&table()));
-        txn.lay(&table(), portion.to_vec(), keep).await.unwrap();
+        txn.lay(portion.to_vec()).await.unwrap();
     }
     txn.settle_laid().await.unwrap();
 }
@@ -101,7 +101,7 @@ async fn a_load_is_seen_whole_or_not_at_all() {
     for splits in [vec![], vec![100, 200]] {
         let store = Store::new(&splits).await;
         let mut txn = store.begin();
-        load(&mut *txn, false).await;
+        load(&mut *txn).await;
         assert_eq!(store.intents(), ROWS);
         // A reader below pushes the load and goes on; it sees nothing, then or later.
         let mut before = store.begin();
@@ -121,21 +121,21 @@ async fn an_abandoned_load_leaves_nothing() {
         for how in 0..3 {
             let store = Store::new(&splits).await;
             let mut txn = store.begin();
-            load(&mut *txn, false).await;
+            load(&mut *txn).await;
             match how {
                 0 => txn.rollback().await,
                 1 => drop(txn),
                 _ => {
                     txn.restart();
                     txn.begin_statement();
-                    load(&mut *txn, false).await;
+                    load(&mut *txn).await;
                     txn.rollback().await;
                 }
             }
             assert_eq!(store.count().await, 0);
             store.quiet().await;
             let mut again = store.begin();
-            load(&mut *again, false).await;
+            load(&mut *again).await;
             again.commit().await.unwrap();
             assert_eq!(store.count().await, ROWS);
         }
@@ -150,7 +150,7 @@ async fn a_key_that_exists_is_named() {
     one.commit().await.unwrap();
     // In the store.
     let mut txn = store.begin();
-    let error = match txn.lay(&table(), rows(50..120), false).await {
+    let error = match txn.lay(rows(50..120)).await {
         Ok(()) => txn.settle_laid().await.unwrap_err(),
         Err(error) => error,
     };
@@ -160,8 +160,8 @@ async fn a_key_that_exists_is_named() {
     assert_eq!(store.count().await, 1);
     // In an earlier portion of its own.
     let mut txn = store.begin();
-    txn.lay(&table(), rows(200..230), false).await.unwrap();
-    txn.lay(&table(), rows([210]), false).await.unwrap();
+    txn.lay(rows(200..230)).await.unwrap();
+    txn.lay(rows([210])).await.unwrap();
     assert_eq!(txn.settle_laid().await.unwrap_err(), KvError::KeyExists { key: key(210) });
     txn.rollback().await;
     store.quiet().await;
@@ -172,7 +172,7 @@ async fn a_key_that_exists_is_named() {
 async fn what_is_kept_can_be_read_changed_and_deleted() {
     let store = Store::new(&[100]).await;
     let mut txn = store.begin();
-    load(&mut *txn, true).await;
+    load(&mut *txn).await;
     txn.begin_statement();
     assert_eq!(count(&mut *txn).await, ROWS);
     let lock = Some(Locking { strength: LockStrength::Update, wait: LockWait::Block(None) });
@@ -214,11 +214,11 @@ async fn a_circle_of_a_load_and_a_row_ends_with_one_of_them() {
             txn = store.begin();
         }
         row.get(get(150)).await.unwrap();
-        txn.lay(&table(), rows(0..20), false).await.unwrap();
+        txn.lay(rows(0..20)).await.unwrap();
         txn.settle_laid().await.unwrap();
         let (loaded, locked) = tokio::join!(
             async {
-                let mut outcome = txn.lay(&table(), rows(140..160), false).await;
+                let mut outcome = txn.lay(rows(140..160)).await;
                 if outcome.is_ok() {
                     outcome = txn.settle_laid().await;
                 }
@@ -260,7 +260,7 @@ async fn a_circle_of_a_load_and_a_row_ends_with_one_of_them() {
 async fn a_savepoint_after_a_load_is_like_any_other() {
     let store = Store::new(&[]).await;
     let mut txn = store.begin();
-    load(&mut *txn, true).await;
+    load(&mut *txn).await;
     txn.begin_statement();
     let mark = txn.savepoint();
     txn.put(key(ROWS), Bytes::from_static(b"undone"), Expect::Absent).unwrap();
@@ -336,7 +336,7 @@ async fn who_reads_behind_a_load_does_not_begin_anew_at_each_intent() {
         txn
     };
     let mut txn = begin(0);
-    txn.lay(&table(), rows(0..MANY), false).await.unwrap();
+    txn.lay(rows(0..MANY)).await.unwrap();
     txn.settle_laid().await.unwrap();
     // So that nobody resolves them but who meets them.
     host.set_cut(Some((NodeId(1), NodeId(2))));
@@ -365,7 +365,7 @@ async fn who_can_reach_the_record_settles_the_intent() {
             txn
         };
         let mut txn = begin(0);
-        load(&mut *txn, false).await;
+        load(&mut *txn).await;
         host.set_cut(Some((NodeId(1), NodeId(2))));
         let mut expected = 0;
         match end {

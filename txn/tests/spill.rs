@@ -320,7 +320,7 @@ async fn a_locking_scan_passes_rows_that_a_running_transaction_has_inserted() {
 async fn a_foreign_key_check_does_not_wait_for_a_loaded_row() {
     let store = Store::new(1, 0).await;
     let mut txn = store.begin(2);
-    txn.lay(&table(), vec![(key(KEYS), "new".into())], true).await.unwrap();
+    txn.lay(vec![(key(KEYS), "new".into())]).await.unwrap();
     txn.settle_laid().await.unwrap();
     let mut other = store.begin(1);
     assert_eq!(get(&mut *other, KEYS, lock(LockStrength::KeyShare, LockWait::NoWait)).await, Ok(Got::Value(None)));

@@ -12,20 +12,19 @@ tokio::task_local! {
 }
 
 /// Does `work` under `fence`, and under the fences that the task has already.
-pub async fn scope<F: Future>(fence: Option<Known>, work: F) -> F::Output {
+pub async fn scope<F: Future>(fence: Known, work: F) -> F::Output {
     let outer = FENCE.try_with(|outer| outer.to_vec()).unwrap_or_default();
-    FENCE.scope(outer.into_iter().chain(fence).collect(), work).await
+    FENCE.scope(outer.into_iter().chain([fence]).collect(), work).await
 }
 
 /// Whether the running task has a fence.
 pub fn is_set() -> bool {
-    FENCE.try_with(|fence| !fence.is_empty()).unwrap_or(false)
+    FENCE.try_with(|_| ()).is_ok()
 }
 
 /// Call right before the commit of `txn`.
 pub fn apply(txn: &mut Txn) {
     if is_set() && !Control::JobFence.is_off() {
-        // Zero would stand for a presumed value.
-        FENCE.with(|fence| txn.rely_on(fence, None, Timestamp::ZERO.next()));
+        FENCE.with(|fence| txn.rely_on(fence, None, Timestamp::ZERO));
     }
 }

@@ -5,16 +5,12 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
-use meridian_storage::Version;
 use sqlparser::ast::Expr;
 
 use crate::catalog::descriptor::ColumnDescriptor;
 use crate::catalog::pinned::{Definition, identifier, rewritten};
 use crate::error::Result;
 use crate::grammar::walk;
-
-/// The cluster version from which publications have row filters.
-pub const SINCE: Version = Version::LARGE_CLUSTERS;
 
 fn stored_name(id: u32) -> String {
     format!("#{id}")

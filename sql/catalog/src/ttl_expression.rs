@@ -1,12 +1,8 @@
 //! The pinned form of `ttl_expiration_expression` ([`crate::catalog::pinned`]). It is an internal option beside the text that the user wrote.
 
-use meridian_storage::Version;
-
 use crate::catalog::descriptor::{FIRST_USER_OID, Oid, RelationDescriptor, StorageOption};
 use crate::catalog::row_ttl::parameter;
 
-/// The cluster version from which the expression is pinned.
-pub const SINCE: Version = Version::LARGE_CLUSTERS;
 /// The name of the option.
 pub const OPTION: &str = "@ttl_expression";
 /// An internal setting of a TTL job's session: the OID of its table. `FORCE ROW LEVEL SECURITY` does not bind that table's owner there.

@@ -14,8 +14,6 @@
 //!
 //! * **(J1)** A transaction of a run commits only while that run owns the job. A claim writes a new epoch, and every commit validates it.
 //! * **(J2)** A claim advances the schedule in its own transaction, so each scheduled time is claimed at most once.
-//!
-//! Before cluster version 10 each node schedules for itself, with records in its memory. Handlers then take the locks of the earlier releases.
 
 mod cron_zone;
 mod kind;
@@ -32,7 +30,7 @@ pub use run::Run;
 pub use runner::{Assignment, ForegroundRun, Handler, Jobs};
 pub use schedule::{Micros, Schedule};
 pub use scheduler::{JobCounts, Peers};
-pub use store::{SINCE, decode, definitions_changed, encode};
+pub use store::{decode, definitions_changed, encode};
 
 use meridian_sql_catalog::catalog;
 use meridian_sql_types::{cancel, error};

@@ -56,11 +56,6 @@ impl Run {
         Run { job, store, report, confirmed: Mutex::new(Instant::now()), stop: CancelToken::default(), session: Mutex::default() }
     }
 
-    /// Whether no other node runs this job. If not, the handler must take the lock that earlier releases take.
-    pub fn is_exclusive(&self) -> bool {
-        self.store.is_shared()
-    }
-
     /// Reports the progress. `total` is 0 if it is not known.
     pub fn set_progress(&self, phase: &str, done: u64, total: u64) {
         self.report.lock().progress = Progress { phase: phase.to_owned(), done, total };
@@ -105,6 +100,6 @@ impl Run {
 
     /// Does `work`, whose transactions commit only while this run owns the job (J1).
     pub async fn fenced<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
-        fence::scope(self.is_exclusive().then(|| store::fence(&self.job)), work).await
+        fence::scope(store::fence(&self.job), work).await
     }
 }

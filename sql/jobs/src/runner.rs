@@ -20,7 +20,7 @@ use crate::kind::{JobId, JobKind, SLOTS_MAX};
 use crate::record::{Command, Job, JobSpec, Outcome};
 use crate::run::Run;
 use crate::schedule::{self, Micros};
-use crate::store::{self, Records, SINCE, Store};
+use crate::store::{self, Records, Store};
 
 /// How often a run stores its progress, if that has changed.
 const REPORT_EVERY: Duration = Duration::from_secs(1);
@@ -114,7 +114,6 @@ impl ForegroundRun {
 /// The jobs of the cluster, as one node takes part in them.
 pub struct Jobs {
     pub(crate) kv: Arc<Kv>,
-    local: Store,
     pub(crate) handlers: Mutex<BTreeMap<JobKind, Arc<dyn Handler>>>,
     pub(crate) tasks: OnceLock<TaskGroup>,
     active: Mutex<BTreeMap<JobId, Active>>,
@@ -136,17 +135,12 @@ impl Jobs {
     /// A runner without handlers. It runs nothing before [`Jobs::serve`].
     pub fn new(kv: Arc<Kv>) -> Arc<Self> {
         let (handlers, tasks, active, scheduled, changed, is_draining, failed_runs) = Default::default();
-        Arc::new(Jobs { kv, local: Store::Local(Arc::default()), handlers, tasks, active, scheduled, changed, is_draining, failed_runs })
+        Arc::new(Jobs { kv, handlers, tasks, active, scheduled, changed, is_draining, failed_runs })
     }
 
     /// Lets this node run jobs of a kind.
     pub fn register(&self, kind: JobKind, handler: impl Handler + 'static) {
         self.handlers.lock().insert(kind, Arc::new(handler));
-    }
-
-    /// Whether the nodes share their jobs, which they do from [`SINCE`] on.
-    pub fn are_shared(&self) -> bool {
-        self.kv.version().allows(SINCE)
     }
 
     /// Whether this node runs jobs of a kind.
@@ -155,7 +149,7 @@ impl Jobs {
     }
 
     pub(crate) fn store(&self) -> Store {
-        if self.are_shared() { Store::Shared(self.kv.clone()) } else { self.local.clone() }
+        Store(self.kv.clone())
     }
 
     pub(crate) fn now(&self) -> Micros {
@@ -199,9 +193,9 @@ impl Jobs {
         Ok(due.filter(|due| *due <= self.now()).and_then(|_| self.start(spec.id(), spec.kind)))
     }
 
-    /// Creates the job of a new object in `txn`, owned by this node. `None`: no other node could continue it.
+    /// Creates the job of a new object in `txn`, owned by this node. `None`: this node runs no jobs of that kind.
     pub fn create_running(self: &Arc<Self>, spec: JobSpec, txn: &mut Txn) -> Result<Option<ForegroundRun>> {
-        let Some(tasks) = self.tasks.get().filter(|_| self.are_shared() && self.handles(spec.kind)) else { return Ok(None) };
+        let Some(tasks) = self.tasks.get().filter(|_| self.handles(spec.kind)) else { return Ok(None) };
         let (id, kind, now) = (spec.id(), spec.kind, self.now());
         let mut job = Job::new(spec, None, now);
         job.claim((self.kv.node(), None), self.kv.now().as_raw(), now);
@@ -221,9 +215,6 @@ impl Jobs {
 
     /// Applies a user's command, and returns the job's new status. Jobs that are not `is_visible` count as missing.
     pub async fn command(&self, id: JobId, command: Command, is_visible: impl Fn(&Job) -> bool + Sync) -> Result<&'static str> {
-        if !self.are_shared() {
-            return Err(SqlError::unsupported("controlling jobs before the upgrade of the cluster is complete"));
-        }
         let missing = || SqlError::new(SqlState::UNDEFINED_OBJECT, format!("job {id} does not exist"));
         let apply = |_, job: &mut Option<Job>| job.as_mut().filter(|job| is_visible(job)).ok_or_else(missing)?.apply(command, self.now());
         let job = self.store().update(id, &apply).await?.ok_or_else(missing)?;
@@ -334,9 +325,7 @@ impl Jobs {
                 break outcome;
             }
             let report = run.report.lock().clone();
-            if run.is_exclusive() != self.are_shared() {
-                run.stop();
-            } else if stored.as_ref() != Some(&report) || run.confirmed.lock().elapsed() >= UNCONFIRMED_MAX {
+            if stored.as_ref() != Some(&report) || run.confirmed.lock().elapsed() >= UNCONFIRMED_MAX {
                 match update_own(run, &|job| report.store_in(job)).await {
                     Ok(Some(job)) if job.owner() == run.job.owner() && !job.must_stop() => stored = Some(report),
                     Ok(_) => run.stop(),

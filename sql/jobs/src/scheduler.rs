@@ -126,8 +126,7 @@ struct PassState {
 
 impl Scheduler<'_> {
     fn is_current(&self) -> bool {
-        let has_turn = if self.store.is_shared() { self.jobs.kv.has_lease_of(&revision_key()) } else { !self.jobs.are_shared() };
-        has_turn && self.handlers.len() == self.jobs.handlers.lock().len()
+        self.jobs.kv.has_lease_of(&revision_key()) && self.handlers.len() == self.jobs.handlers.lock().len()
     }
 
     /// Returns when this node's turn has ended.
@@ -236,7 +235,7 @@ impl Scheduler<'_> {
     async fn assign(&self, records: &Records, silent: &mut BTreeMap<NodeId, Instant>, now: Micros) -> Vec<JobId> {
         let (own, started) = (self.jobs.kv.node(), Instant::now());
         let mut live = self.jobs.kv.nodes();
-        live.retain(|node| node.live && (node.id == own || self.store.is_shared()));
+        live.retain(|node| node.live);
         let assignments = self.assignments(records, &live, now);
         let send = async |(node, assignment): (&NodeId, &Assignment)| match *node == own {
             true => Some(self.jobs.answer(assignment)),

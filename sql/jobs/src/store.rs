@@ -13,10 +13,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use meridian_clock::heavy;
 use meridian_storage::mvcc::Direction;
-use meridian_storage::{Key, Span, Version};
+use meridian_storage::{Key, Span};
 use meridian_txn::api::{Columns, Expect, Fingerprint, Get, Got, Known, KvError, LockStrength, LockWait, Locking, Scan, TxnOptions};
 use meridian_txn::{Kv, Txn};
-use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -24,9 +23,6 @@ use crate::catalog::keys::{CATALOG_STORAGE, table_prefix};
 use crate::error::{Result, SqlError, SqlState};
 use crate::kind::JobId;
 use crate::record::Job;
-
-/// The cluster version from which the nodes share their jobs.
-pub const SINCE: Version = Version::LARGE_CLUSTERS;
 
 /// Attempts at an update that meets conflicts.
 const ATTEMPTS_MAX: usize = 20;
@@ -130,65 +126,29 @@ fn edited(id: JobId, old: Option<&Job>, edit: Edit<'_>) -> Result<Option<Job>> {
     Ok(new.filter(|job| !job.is_deletable()))
 }
 
-#[derive(Debug, Default)]
-pub(crate) struct LocalRecords {
-    records: Records,
-    changes: u64,
-    definition_changes: u64,
-}
-
-/// Where the records are.
+/// Reads and edits the records.
 #[derive(Clone, Debug)]
-pub(crate) enum Store {
-    Shared(Arc<Kv>),
-    /// In this node's memory, before [`SINCE`].
-    Local(Arc<Mutex<LocalRecords>>),
-}
+pub(crate) struct Store(pub Arc<Kv>);
 
 impl Store {
-    pub fn is_shared(&self) -> bool {
-        matches!(self, Store::Shared(_))
-    }
-
-    pub async fn revisions(&self) -> Result<Revisions> {
-        match self {
-            Store::Shared(kv) => {
-                let mut values = read(&mut *reader(&**kv), vec![revision_key(), definitions_key()], None).await?.into_iter();
-                Ok(Revisions { records: values.next().flatten(), definitions: values.next().flatten() })
-            }
-            Store::Local(local) => {
-                let (local, bytes) = (local.lock(), |count: u64| Some(Bytes::copy_from_slice(&count.to_be_bytes())));
-                Ok(Revisions { records: bytes(local.changes), definitions: bytes(local.definition_changes) })
-            }
-        }
+    pub(crate) async fn revisions(&self) -> Result<Revisions> {
+        let mut values = read(&mut reader(&self.0), vec![revision_key(), definitions_key()], None).await?.into_iter();
+        Ok(Revisions { records: values.next().flatten(), definitions: values.next().flatten() })
     }
 
     pub async fn definitions_changed(&self) -> Result<()> {
-        match self {
-            Store::Shared(kv) => {
-                let mut txn = kv.begin(TxnOptions::default());
-                definitions_changed(&mut *txn)?;
-                txn.commit().await?;
-            }
-            Store::Local(local) => local.lock().definition_changes += 1,
-        }
+        let mut txn = self.0.begin(TxnOptions::default());
+        definitions_changed(&mut txn)?;
+        txn.commit().await?;
         Ok(())
     }
 
     pub async fn get(&self, id: JobId) -> Result<Option<Job>> {
-        match self {
-            Store::Shared(kv) => {
-                read(&mut *reader(&**kv), vec![record_key(id)], None).await?.pop().flatten().map(|row| decode(&row)).transpose()
-            }
-            Store::Local(local) => Ok(local.lock().records.get(&id).cloned()),
-        }
+        read(&mut reader(&self.0), vec![record_key(id)], None).await?.pop().flatten().map(|row| decode(&row)).transpose()
     }
 
     pub async fn list(&self) -> Result<Records> {
-        let mut txn = match self {
-            Store::Shared(kv) => reader(&**kv),
-            Store::Local(local) => return Ok(local.lock().records.clone()),
-        };
+        let mut txn = reader(&self.0);
         let (mut records, mut rest) = (Records::new(), Some(Span::prefix(key(b'j', &[]))));
         while let Some(span) = rest {
             let (direction, columns) = (Direction::Forward, Columns::All);
@@ -209,11 +169,8 @@ impl Store {
     }
 
     /// Edits records in one transaction, and returns those that exist afterwards.
-    pub async fn update_all(&self, ids: &[JobId], edit: Edit<'_>) -> Result<Records> {
-        let mut txn = match self {
-            Store::Shared(kv) => kv.begin(TxnOptions::default()),
-            Store::Local(local) => return local.lock().update(ids, edit),
-        };
+    pub(crate) async fn update_all(&self, ids: &[JobId], edit: Edit<'_>) -> Result<Records> {
+        let mut txn = self.0.begin(TxnOptions::default());
         for _ in 1..ATTEMPTS_MAX {
             match try_update(&mut *txn, ids, edit).await {
                 Err(error) if matches!(error.kv(), Some(KvError::Retry { .. } | KvError::Deadlock { .. })) => txn.restart(),
@@ -236,17 +193,4 @@ async fn try_update(txn: &mut Txn, ids: &[JobId], edit: Edit<'_>) -> Result<Reco
     }
     txn.commit().await?;
     Ok(records)
-}
-
-impl LocalRecords {
-    fn update(&mut self, ids: &[JobId], edit: Edit<'_>) -> Result<Records> {
-        let mut updated = Records::new();
-        for id in ids {
-            let new = edited(*id, self.records.get(id), edit)?;
-            self.changes += u64::from(is_significant(self.records.remove(id).as_ref(), new.as_ref()));
-            self.records.extend(new.clone().map(|job| (*id, job)));
-            updated.extend(new.map(|job| (*id, job)));
-        }
-        Ok(updated)
-    }
 }

@@ -15,7 +15,7 @@ use meridian_sql::session::api::{Field, ResultSink, SessionStart};
 use meridian_sql::session::{Database, Session};
 use meridian_sql::types::{Datum, Io, to_text};
 use meridian_storage::memory::MemoryEngine;
-use meridian_txn::{Config, Kv, Node, solo};
+use meridian_txn::{Config, Kv, solo};
 
 const REPLICAS: u32 = 3;
 
@@ -45,7 +45,7 @@ pub struct Gateways {
     pub entropy: Entropy,
     next_pid: AtomicI32,
     pub cluster: Arc<solo::Cluster>,
-    pub nodes: Vec<Arc<Node>>,
+    pub nodes: Vec<Arc<Kv>>,
 }
 
 impl Gateways {
@@ -69,7 +69,7 @@ impl Gateways {
         nodes[0].split_at(keys::catalog_end()).await.expect("splits");
         let mut databases = vec![];
         for (n, node) in nodes.iter().enumerate() {
-            let kv: Arc<Kv> = node.clone();
+            let kv = node.clone();
             databases.push(Database::new(kv, entropy.fork(&format!("gateway {n}")), std::env::temp_dir()));
         }
         databases[0].bootstrap().await.expect("a first catalog");

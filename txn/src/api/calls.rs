@@ -1,10 +1,6 @@
 //! Messages between the SQL layers of two nodes, over the links that requests to ranges use.
 
 use async_trait::async_trait;
-use meridian_storage::Version;
-
-/// The cluster version from which nodes answer [`super::Kv::call`].
-pub const FORWARDED_CALLS: Version = Version::SPILLED_WRITES;
 
 /// The receiver of [`super::Kv::call`].
 #[async_trait]

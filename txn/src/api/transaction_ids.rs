@@ -1,10 +1,5 @@
 //! Transaction IDs as readers see them.
 
-use meridian_storage::Version;
-
-/// The cluster version from which gateways answer [`super::Txn::open_ids`].
-pub const OPEN_IDS: Version = Version::SPILLED_WRITES;
-
 /// The transactions whose writes a snapshot may lack. It has those of all others.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OpenIds {

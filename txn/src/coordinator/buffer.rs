@@ -23,8 +23,6 @@ struct Entry {
     seq: u64,
     value: Option<Bytes>,
     expect: Expect,
-    /// Its intent lies already (a bulk load).
-    laid: bool,
 }
 
 /// The writes of a transaction.
@@ -77,19 +75,18 @@ impl WriteBuffer {
                 let before = last.value.as_ref().map_or(0, Bytes::len);
                 self.bytes = (self.bytes + value.as_ref().map_or(0, Bytes::len)).saturating_sub(before);
                 last.value = value;
-                last.laid = false;
                 return Ok(());
             }
         }
         self.seq += 1;
         self.bytes += size;
-        of_key.or_default().push(Entry { seq: self.seq, value, expect, laid: false });
+        of_key.or_default().push(Entry { seq: self.seq, value, expect });
         self.undo.extend(undone.map(|key| (self.seq, key)));
         Ok(())
     }
 
     /// A sequence number for writes that bypass the buffer.
-    pub fn next_seq(&mut self) -> u64 {
+    pub(crate) fn next_seq(&mut self) -> u64 {
         self.seq += 1;
         self.seq
     }
@@ -112,17 +109,10 @@ impl WriteBuffer {
         drained
     }
 
-    /// Keeps a row whose intent lies already, for the transaction's own reads. No savepoint may be open.
-    pub fn keep_laid(&mut self, key: Key, value: Bytes) {
-        self.seq += 1;
-        self.bytes += key.len() + value.len() + OVERHEAD_BYTES;
-        self.keys.entry(key).or_default().push(Entry { seq: self.seq, value: Some(value), expect: Expect::Absent, laid: true });
-    }
-
     /// Whether a savepoint is open or something in `span` waits to be written at the commit: then rows there cannot be laid early.
-    pub fn keeps_back(&self, span: &Span) -> bool {
+    pub(crate) fn keeps_back(&self, span: &Span) -> bool {
         let bounds = (std::ops::Bound::Included(&span.start[..]), std::ops::Bound::Excluded(&span.end[..]));
-        !self.savepoints.is_empty() || self.keys.range::<[u8], _>(bounds).any(|(_, entries)| entries.last().is_some_and(|last| !last.laid))
+        !self.savepoints.is_empty() || self.keys.range::<[u8], _>(bounds).any(|(_, entries)| !entries.is_empty())
     }
 
     /// The own value of `key` that a read sees, if it sees one. `all`: locking reads see the present statement's writes too.
@@ -169,12 +159,12 @@ impl WriteBuffer {
     }
 
     /// The sequence number of the newest savepoint, or 0.
-    pub fn last_savepoint(&self) -> u64 {
+    pub(crate) fn last_savepoint(&self) -> u64 {
         self.savepoints.last().copied().unwrap_or(0)
     }
 
     /// Whether anything can be rolled back.
-    pub fn has_savepoints(&self) -> bool {
+    pub(crate) fn has_savepoints(&self) -> bool {
         !self.savepoints.is_empty()
     }
 
@@ -205,8 +195,7 @@ impl WriteBuffer {
 
     /// What remains to be written at the commit: key, final value, and what the first write expected.
     pub fn finals(&self) -> impl Iterator<Item = (&Key, &Option<Bytes>, Expect)> {
-        let unlaid = self.keys.iter().filter(|(_, entries)| entries.last().is_some_and(|last| !last.laid));
-        unlaid.filter_map(|(key, entries)| Some((key, &entries.last()?.value, entries.first()?.expect)))
+        self.keys.iter().filter_map(|(key, entries)| Some((key, &entries.last()?.value, entries.first()?.expect)))
     }
 
     /// Whether the transaction will write `key`.
@@ -215,7 +204,7 @@ impl WriteBuffer {
     }
 
     /// The sequence number of the last write of `key`.
-    pub fn last_seq(&self, key: &[u8]) -> Option<u64> {
+    pub(crate) fn last_seq(&self, key: &[u8]) -> Option<u64> {
         Some(self.keys.get(key)?.last()?.seq)
     }
 

@@ -8,9 +8,9 @@
 //! Nothing is locked, read or listed per row, so a row costs its bytes. A lock and a read would have shown that the key is free. Instead this is checked
 //! in the step that writes the portion's intents (C4), and from then on the intent keeps the key.
 //!
-//! From `Version::SPILLED_WRITES` on, the portions are spilled writes (`spill`), which the transaction can read again.
+//! The portions are spilled writes (`spill`), which the transaction can read again.
 //!
-//! Each portion has a number. A portion that is sent again recognises its own intents by it. Another row of the transaction with the same key has another
+//! Each portion has a sequence number. A portion that is sent again recognises its own intents by it. Another row of the transaction with the same key has another
 //! number, and is a duplicate (C8).
 
 use std::collections::VecDeque;
@@ -26,7 +26,7 @@ use super::page_writes::Pages;
 use super::spill::Spilled;
 use super::{State, Txn, check_size};
 use crate::api::KvError;
-use crate::request::{Header, Landing, Request, Response, Write};
+use crate::request::{Header, Request, Response};
 use crate::router::{Backoff, Router, SendError, unexpected};
 
 /// Portions on their way at a time.
@@ -38,13 +38,9 @@ const RANGES_AT_ONCE: usize = 32;
 pub(super) struct Bulk {
     /// Where its record will stand: below all rows of the first index, so that it is never among the intents.
     pub anchor: Key,
-    /// The portions that are not spilled writes: one span for each index.
-    spans: Vec<Span>,
-    /// `None` before `Version::SPILLED_WRITES`.
-    pub spilled: Option<Spilled>,
+    pub spilled: Spilled,
     /// The highest timestamp of an intent.
     pub highest: Timestamp,
-    portions: u32,
     under_way: VecDeque<UnderWay>,
     /// The error of a portion. Its writes are lost, so the transaction cannot go on.
     pub failure: Option<KvError>,
@@ -65,61 +61,20 @@ pub(super) struct Landed {
 
 impl Bulk {
     pub fn new(anchor: Key) -> Self {
-        Bulk {
-            anchor,
-            spans: Vec::new(),
-            spilled: None,
-            highest: Timestamp::ZERO,
-            portions: 0,
-            under_way: VecDeque::new(),
-            failure: None,
-            pages: None,
-        }
+        Bulk { anchor, spilled: Spilled::default(), highest: Timestamp::ZERO, under_way: VecDeque::new(), failure: None, pages: None }
     }
 
     /// Spans that cover all intents.
     pub fn spans(&self) -> Vec<Span> {
-        self.spilled.as_ref().map_or_else(|| self.spans.clone(), Spilled::spans)
+        self.spilled.spans()
     }
 }
 
 impl Txn {
-    pub(super) async fn lay_portion(&mut self, within: &Span, rows: Vec<(Key, Bytes)>, keep: bool) -> Result<(), KvError> {
+    pub(super) async fn lay_portion(&mut self, rows: Vec<(Key, Bytes)>) -> Result<(), KvError> {
         rows.iter().try_for_each(|(key, value)| check_size(key.len() + value.len()))?;
-        if self.can_spill() {
-            self.spill_new_rows(rows).await?
-        } else {
-            self.lay_numbered(within, rows, keep)?
-        }
+        self.spill_new_rows(rows).await?;
         self.land_portions(PORTIONS_MAX - 1).await
-    }
-
-    /// A portion before `Version::SPILLED_WRITES`.
-    fn lay_numbered(&mut self, within: &Span, rows: Vec<(Key, Bytes)>, keep: bool) -> Result<(), KvError> {
-        let (Some((first, _)), Some((last, _))) = (rows.first(), rows.last()) else { return Ok(()) };
-        let covered = Span { start: first.clone(), end: Span::point(last.clone()).end };
-        self.enter();
-        self.wrote_bulk = true;
-        let bulk = self.bulk.get_or_insert_with(|| Bulk::new(within.start.clone()));
-        match bulk.spans.iter_mut().find(|s| within.covers(s)) {
-            Some(span) => {
-                *span = Span { start: span.start.clone().min(covered.start), end: span.end.clone().max(covered.end) };
-            }
-            None => bulk.spans.push(covered),
-        }
-        bulk.portions += 1;
-        let (anchor, portion) = (bulk.anchor.clone(), bulk.portions);
-        if keep {
-            self.reserve_buffer(rows.iter().map(|(key, value)| key.len() + value.len()).sum())?;
-            rows.iter().for_each(|(key, value)| self.buffer.keep_laid(key.clone(), value.clone()));
-        }
-        let writes = rows.into_iter().map(|(key, value)| Write { key, value: Some(value), landing: Landing::Fresh(portion) }).collect();
-        let (router, header) = (self.gateway.router.clone(), self.header());
-        self.start_portion(async move {
-            let request = |writes| Request::Intents { at: header.read_ts, anchor: anchor.clone(), writes, stage: None };
-            send_all(&router, &header, writes, |write| &write.key, &request).await
-        });
-        Ok(())
     }
 
     /// Runs the sending of a portion in a task of its own.

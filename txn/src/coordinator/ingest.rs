@@ -48,7 +48,7 @@ impl Txn {
     pub fn can_ingest(&self, prefix: &Key) -> bool {
         let is_unused = self.new_storage.unread.get(prefix).is_some_and(|declared| *declared >= self.buffer.last_savepoint());
         let is_writable = self.state == State::Open && !self.options.read_only && !self.only_reads && self.options.as_of.is_none();
-        let is_supported = self.gateway.router.all_know(Version::LARGE_CLUSTERS) && self.can_spill();
+        let is_supported = self.gateway.router.all_know(Version::LARGE_CLUSTERS);
         is_unused && is_writable && is_supported && !self.has_written_in(&Span::prefix(prefix.clone()))
     }
 

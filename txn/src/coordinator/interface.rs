@@ -261,17 +261,6 @@ impl Txn {
         }
     }
 
-    /// The caller assumes that `known` holds at the snapshot, and continues while the leaseholder checks it. On `false`, the caller must read the key instead.
-    /// Until [`Txn::confirm`] has said that it was right, nothing that rests on it may be told to anybody.
-    pub fn presume(&mut self, known: &Known) -> bool {
-        self.state == State::Open && self.presume_now(known)
-    }
-
-    /// Whether what was presumed is so. From then on what was said to be relied on since the beginning of time ([`Txn::rely_on`]) is known at that snapshot.
-    pub fn confirm(&mut self) -> BoxFuture<'_, Result<bool, KvError>> {
-        Box::pin(async move { Ok(self.confirm_now().await? && !self.presumed_wrongly) })
-    }
-
     /// The transaction is one statement that writes, and nothing of it is told to anybody before its commit. So it may work with a few rows as a replica on this node has them,
     /// however old, and without their locks, where that spares a trip to another region: its commit asks whether they still are what they were.
     pub fn guess(&mut self) {
@@ -314,7 +303,7 @@ impl Txn {
         Box::pin(self.take_transaction_id(counter, rule))
     }
 
-    /// The IDs of [`Txn::take_id`] whose transactions had not ended at the snapshot, on all gateways. Only from [`super::OPEN_IDS`] on.
+    /// The IDs of [`Txn::take_id`] whose transactions had not ended at the snapshot, on all gateways.
     pub fn open_ids<'a>(&'a mut self, counter: &'a Key, rule: &'a CountRule) -> BoxFuture<'a, Result<OpenIds, KvError>> {
         Box::pin(self.open_transaction_ids(counter, rule))
     }
@@ -399,15 +388,14 @@ impl Txn {
         self.state == State::Open && writable && !has_deletes && !self.buffer.keeps_back(within)
     }
 
-    /// Bulk load: writes rows whose keys must be new as intents right away, without lock, read or (unless `keep`) buffer. Only where
+    /// Bulk load: writes rows whose keys must be new as intents right away, without lock, read or buffer. Only where
     /// [`Txn::can_lay`] says so. A few portions are on their way at a time: an error may be that of an earlier one. After an error only
     /// `rollback` is allowed; [`KvError::KeyExists`] names the key that was there, in the store or in an earlier portion. `rows` ascend by key.
-    /// Without `keep` the transaction must not read `within` again. From [`Version::SPILLED_WRITES`] on, `keep` costs no memory.
-    pub fn lay<'a>(&'a mut self, within: &'a Span, rows: Vec<(Key, Bytes)>, keep: bool) -> BoxFuture<'a, Result<(), KvError>> {
+    pub fn lay(&mut self, rows: Vec<(Key, Bytes)>) -> BoxFuture<'_, Result<(), KvError>> {
         Box::pin(async move {
             self.accesses += 1;
             self.check_open()?;
-            let outcome = self.lay_portion(within, rows, keep).await;
+            let outcome = self.lay_portion(rows).await;
             self.bulk_step(outcome)
         })
     }
@@ -565,7 +553,7 @@ impl Txn {
     }
 
     /// For [`SessionLocks::protect`]: the commit must lie within this generation of the node's lease on session locks.
-    pub fn require_session_locks(&mut self, generation: u64) {
+    pub(crate) fn require_session_locks(&mut self, generation: u64) {
         self.session_locks = Some(generation);
     }
 
@@ -746,7 +734,6 @@ impl Txn {
         if std::mem::take(&mut self.snapshot_ended) {
             self.options.isolation = Isolation::RepeatableRead;
         }
-        (self.presumed, self.presumed_wrongly) = (None, false);
         (self.guesses, self.guessed) = (false, 0);
         (self.prefetched, self.private_spans, self.contended, self.absent_at, self.packed) = Default::default();
         (self.buffer, self.buffer_charge) = (WriteBuffer::default(), Charge::default());

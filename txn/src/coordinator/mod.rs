@@ -24,7 +24,7 @@
 //! | `absent_keys`, `packed_keys` | unique checks in other regions, of small and of large transactions |
 //! | `row_locks`, `changed_rows` | locks: their check at the commit and early release; rows that change before they are locked |
 //! | `overlaid_rows` | buffered writes that a statement reads after their lock was lost |
-//! | `optimistic_check`, `optimistic_read`, `own_writes` | values that are used while they are verified; rows as a nearby replica has them, or as this gateway has written them |
+//! | `optimistic_read`, `own_writes` | rows as a nearby replica has them, or as this gateway has written them |
 //! | `trips`, `waits` | the trips that the transaction waits for; the gateway's totals |
 //! | `forwarding`, `range_groups` | whether another node leads its first rows; which ranges transactions use together |
 //! | `counters`, `fill` | numbers of counters and entries of a new index, both outside of transactions |
@@ -58,7 +58,6 @@ mod leaf;
 mod new_storage;
 pub(crate) mod notifications;
 pub(crate) mod object_locks;
-mod optimistic_check;
 mod optimistic_read;
 mod overlaid_rows;
 mod own_writes;
@@ -114,7 +113,6 @@ use forwarding::Probe;
 pub use interface::StatementState;
 use notifications::Notifications;
 use object_locks::GatewayLocks;
-use optimistic_check::PendingCheck;
 use reads::ReadSet;
 pub(crate) use session_locks::OwnersLease;
 pub use session_locks::SessionLocks;
@@ -232,10 +230,6 @@ pub struct Txn {
     lease_epoch: Option<u64>,
     /// [`Txn::take_id`].
     id: Option<Box<transaction_ids::IdEntry>>,
-    /// [`Txn::presume`].
-    presumed: Option<PendingCheck>,
-    /// Something that was presumed in this attempt has turned out to be wrong.
-    presumed_wrongly: bool,
     /// [`Txn::guess`].
     guesses: bool,
     /// How many rows the transaction has used without having them confirmed.
@@ -325,8 +319,6 @@ impl Txn {
             background: false,
             lease_epoch: None,
             id: None,
-            presumed: None,
-            presumed_wrongly: false,
             guesses: false,
             guessed: 0,
             probe: Probe::Off,

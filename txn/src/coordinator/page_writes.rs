@@ -39,7 +39,7 @@ impl Txn {
     /// Whether the rows of `span` can be changed with [`Txn::write_page`]: the transaction has not written there.
     pub fn can_write_pages(&self, span: &Span) -> bool {
         let has_special_reads = self.insists || self.guessed > 0 || self.present.is_some() || self.new_storage.is_ingested(&span.start);
-        let is_supported = self.state == State::Open && self.can_spill() && self.gateway.router.all_know(Version::LARGE_CLUSTERS);
+        let is_supported = self.state == State::Open && self.gateway.router.all_know(Version::LARGE_CLUSTERS);
         is_supported && !has_special_reads && self.is_plain(span) && !self.has_written_in(span)
     }
 

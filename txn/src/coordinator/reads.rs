@@ -50,7 +50,7 @@ impl Point {
     }
 
     /// Whether the snapshot `at` has this version or a later one, and the read is not known to hold there.
-    pub fn predates(&self, at: Timestamp) -> bool {
+    pub(crate) fn predates(&self, at: Timestamp) -> bool {
         self.valid_at < at && self.version.is_none_or(|(ts, _)| ts <= at)
     }
 
@@ -70,7 +70,7 @@ impl Point {
     }
 
     /// It was read where it may have been old (`optimistic_read`), and its leaseholder has not confirmed it.
-    pub fn is_guess(&self) -> bool {
+    pub(crate) fn is_guess(&self) -> bool {
         !self.is_locked() && self.valid_at == Timestamp::ZERO
     }
 
@@ -139,35 +139,29 @@ impl ReadSet {
     }
 
     /// Records the row of the gateway's lease. `with_catalog`: it is known to be so as far as the other relied keys are.
-    pub fn rely_on_lease(&mut self, row: &Known, with_catalog: bool) {
+    pub(crate) fn rely_on_lease(&mut self, row: &Known, with_catalog: bool) {
         let digest = row.value.map_or_else(|| digest::point(None, &Columns::All), |value| value.0);
-        // Not zero, which stands for what is presumed.
         let known = if with_catalog { self.relied.values().map(|r| r.valid_at).min() } else { None };
-        let valid_at = known.unwrap_or(Timestamp::ZERO.next());
+        let valid_at = known.unwrap_or(Timestamp::ZERO);
         self.relied.insert(row.key.clone(), Relied { there: row.value.is_some(), digest, valid_at, lease: true });
     }
 
     /// The row of the gateway's lease holds at `at`.
-    pub fn renew_lease(&mut self, at: Timestamp) {
+    pub(crate) fn renew_lease(&mut self, at: Timestamp) {
         self.relied.values_mut().filter(|r| r.lease).for_each(|r| r.valid_at = r.valid_at.max(at));
     }
 
-    pub fn relies_on_any(&self) -> bool {
+    pub(crate) fn relies_on_any(&self) -> bool {
         !self.relied.is_empty()
     }
 
     /// The key that says whether all that is relied on still holds, if that is not known up to `at`.
-    pub fn relied_due(&self, at: Timestamp) -> Option<&Known> {
+    pub(crate) fn relied_due(&self, at: Timestamp) -> Option<&Known> {
         self.whole.as_ref().filter(|_| self.relied.values().any(|r| !r.lease && r.valid_at < at))
     }
 
-    /// What was said to have been so since the beginning of time was so at `at`.
-    pub fn relied_at(&mut self, at: Timestamp) {
-        self.relied.values_mut().filter(|r| r.valid_at == Timestamp::ZERO).for_each(|r| r.valid_at = at);
-    }
-
     /// All that is relied on holds at `at`.
-    pub fn renew_relied(&mut self, at: Timestamp) {
+    pub(crate) fn renew_relied(&mut self, at: Timestamp) {
         self.relied.values_mut().filter(|r| !r.lease).for_each(|r| r.valid_at = r.valid_at.max(at));
     }
 
@@ -177,7 +171,7 @@ impl ReadSet {
     }
 
     /// Takes out what was read of `key`: an intent keeps the row as it was from now on.
-    pub fn take_point(&mut self, key: &[u8]) -> Option<Point> {
+    pub(crate) fn take_point(&mut self, key: &[u8]) -> Option<Point> {
         let point = self.points.remove(key)?;
         self.unlocked -= usize::from(!point.is_locked());
         Some(point)
@@ -194,7 +188,7 @@ impl ReadSet {
     }
 
     /// Whether the transaction has worked with another version of `key` that nobody has confirmed.
-    pub fn guessed_otherwise(&self, key: &[u8], version: Option<VersionId>) -> bool {
+    pub(crate) fn guessed_otherwise(&self, key: &[u8], version: Option<VersionId>) -> bool {
         self.point(key).is_some_and(|point| point.is_guess() && point.version != version)
     }
 
@@ -268,7 +262,7 @@ impl ReadSet {
 
     /// Records a row that a locking scan locked, which depends on these columns of it (all, or its existence). `digest`: of the whole row.
     /// `in_span`: the scan itself is recorded and covers it.
-    pub fn locked_row(
+    pub(crate) fn locked_row(
         &mut self,
         key: Key,
         version: VersionId,
@@ -299,7 +293,7 @@ impl ReadSet {
     }
 
     /// The spans that were read.
-    pub fn span_reads(&self) -> &[SpanRead] {
+    pub(crate) fn span_reads(&self) -> &[SpanRead] {
         &self.spans
     }
 
@@ -319,7 +313,7 @@ impl ReadSet {
     }
 
     /// A locked key was also read at `at`. If it has had no row since then, it needs no validation up to there; returns whether that is so.
-    pub fn absent_up_to(&mut self, key: &[u8], at: Timestamp) -> bool {
+    pub(crate) fn absent_up_to(&mut self, key: &[u8], at: Timestamp) -> bool {
         let point =
             self.points.get_mut(key).filter(|point| point.is_locked() && !point.live && point.version.is_none_or(|(ts, _)| ts <= at));
         point.map(|point| point.valid_at = at).is_some()
@@ -333,7 +327,7 @@ impl ReadSet {
     }
 
     /// Records that the lock on `key` is `lock` again, or gone. `strict`: the read still counts, as a plain one.
-    pub fn restore_lock(&mut self, key: &Key, lock: Option<RowLock>, strict: bool) {
+    pub(crate) fn restore_lock(&mut self, key: &Key, lock: Option<RowLock>, strict: bool) {
         let Some(mut point) = self.points.remove(key) else { return };
         self.unlocked -= usize::from(!point.is_locked());
         match lock {
@@ -396,7 +390,7 @@ impl ReadSet {
 
     /// The reads to validate at `at`. `written`: keys whose landing checks them itself (C4). `locked`: whether locked reads count (at commit they
     /// do, C3; while the transaction runs their lock keeps them). `checks_locks`: the locks are checked as well (R1).
-    pub fn to_validate(&self, at: Timestamp, written: &dyn Fn(&[u8]) -> bool, locked: bool, checks_locks: bool) -> Reads {
+    pub(crate) fn to_validate(&self, at: Timestamp, written: &dyn Fn(&[u8]) -> bool, locked: bool, checks_locks: bool) -> Reads {
         let locked = locked && !Control::LockValidation.is_off();
         let relied = self.relied.iter().filter(|(_, r)| r.valid_at < at).map(|(key, r)| PointRead {
             key: key.clone(),
@@ -438,25 +432,25 @@ impl ReadSet {
     }
 
     /// Whether something was read outside `span`; what the transaction only relies on does not count.
-    pub fn any_outside(&self, span: &Span) -> bool {
+    pub(crate) fn any_outside(&self, span: &Span) -> bool {
         let spans = || self.spans.iter().chain(self.insisted.spans());
         let mut keys = self.points.keys().chain(self.insisted.points().map(|read| &read.key));
         keys.any(|key| !span.contains(key)) || spans().any(|read| !span.covers(&read.span))
     }
 
     /// Whether anything was read that no lock keeps as it is.
-    pub fn any_plain(&self) -> bool {
+    pub(crate) fn any_plain(&self) -> bool {
         !self.spans.is_empty() || !self.insisted.is_empty() || self.unlocked > 0
     }
 
     /// Nothing will be written, so nothing lands where it should not.
-    pub fn forget_relied(&mut self) {
+    pub(crate) fn forget_relied(&mut self) {
         self.relied.clear();
         self.lists.clear();
     }
 
     /// Only locked reads and guesses stay (READ COMMITTED between statements), and what written rows rely on.
-    pub fn forget_plain(&mut self) {
+    pub(crate) fn forget_plain(&mut self) {
         if self.unlocked > 0 {
             self.points.retain(|_, p| p.is_locked() || p.is_guess());
             self.unlocked = self.points.values().filter(|p| !p.is_locked()).count();
@@ -465,12 +459,12 @@ impl ReadSet {
     }
 
     /// The newest version read under a lock.
-    pub fn newest_locked(&self) -> Timestamp {
+    pub(crate) fn newest_locked(&self) -> Timestamp {
         self.points.values().filter(|p| p.is_locked()).filter_map(|p| p.version).map(|(ts, _)| ts).max().unwrap_or(Timestamp::ZERO)
     }
 
     /// Whether any lock was taken with a read.
-    pub fn any_locked(&self) -> bool {
+    pub(crate) fn any_locked(&self) -> bool {
         self.points.len() > self.unlocked
     }
 }

@@ -200,7 +200,7 @@ impl Txn {
 
     /// Drops from the log the locks that intents have replaced. No rollback releases them.
     pub(super) fn forget_spilled_locks(&mut self) {
-        let (reads, spilled) = (&self.reads, self.bulk.as_ref().and_then(|bulk| bulk.spilled.as_ref()));
+        let (reads, spilled) = (&self.reads, self.bulk.as_ref().map(|bulk| &bulk.spilled));
         let is_replaced = |key: &Key| spilled.is_some_and(|spilled| spilled.around(key).is_some()) && reads.point(key).is_none();
         self.lock_log.retain(|(_, logged)| !matches!(logged, Logged::Key { key, .. } if is_replaced(key)));
     }

@@ -155,7 +155,7 @@ impl Spilled {
     }
 
     /// Notes a page that is about to be sent.
-    pub fn note_page(&mut self, page: Extent, has_savepoints: bool) {
+    pub(crate) fn note_page(&mut self, page: Extent, has_savepoints: bool) {
         self.log.extend(has_savepoints.then(|| (page.first_seq, page.span.clone())));
         self.is_spilling = true;
         self.extend(page);
@@ -173,12 +173,7 @@ impl Spilled {
 impl Txn {
     /// What the transaction has spilled, if anything.
     pub(super) fn spilled(&self) -> Option<&Spilled> {
-        self.bulk.as_ref()?.spilled.as_ref()
-    }
-
-    /// Whether early writes go out as spilled intents. A load that began before the cluster's version rose goes on as it began.
-    pub(super) fn can_spill(&self) -> bool {
-        self.bulk.as_ref().map_or_else(|| self.gateway.router.all_know(Version::SPILLED_WRITES), |bulk| bulk.spilled.is_some())
+        self.bulk.as_ref().map(|bulk| &bulk.spilled)
     }
 
     fn spill_bytes(&self) -> usize {
@@ -200,7 +195,7 @@ impl Txn {
 
     /// See `Txn::is_spill_due`.
     pub(super) fn should_spill(&self) -> bool {
-        (self.has_many_writes() || self.has_many_locks()) && self.can_spill()
+        (self.has_many_writes() || self.has_many_locks()) && self.gateway.router.all_know(Version::SPILLED_WRITES)
     }
 
     /// Sends the buffer on its way, and the locks if they are many.
@@ -223,7 +218,7 @@ impl Txn {
     /// Before the commit: spills what is left, and waits until all intents are in place.
     pub(super) async fn spill_rest(&mut self) -> Result<(), KvError> {
         self.finish_spills().await?;
-        let Some(spilled) = self.bulk.as_ref().and_then(|bulk| bulk.spilled.as_ref()) else { return Ok(()) };
+        let Some(spilled) = self.bulk.as_ref().map(|bulk| &bulk.spilled) else { return Ok(()) };
         let mut drained = self.buffer.drain(&|key, _| key[..] >= *TABLES_START || spilled.around(key).is_some());
         drained.iter_mut().for_each(|write| write.history.clear());
         self.send_writes(drained)?;
@@ -234,7 +229,7 @@ impl Txn {
     pub(super) async fn finish_spills(&mut self) -> Result<(), KvError> {
         self.land_portions(0).await?;
         let (router, header) = (self.gateway.router.clone(), self.header());
-        let Some(spilled) = self.bulk.as_mut().and_then(|bulk| bulk.spilled.as_mut()) else { return Ok(()) };
+        let Some(spilled) = self.bulk.as_mut().map(|bulk| &mut bulk.spilled) else { return Ok(()) };
         spilled.is_spilling = false;
         // Each step is noted as it ends, since the caller may be cancelled.
         while let Some(Rollback { savepoint, seq, spans }) = spilled.pending.front_mut() {
@@ -277,7 +272,7 @@ impl Txn {
     /// W2. The leaseholders hear of it before the next request that depends on it.
     pub(super) fn roll_back_spilled(&mut self, Savepoint(savepoint): Savepoint) {
         self.unspilled.bytes = self.unspilled.bytes.min(self.buffer.bytes());
-        let Some(spilled) = self.bulk.as_mut().and_then(|bulk| bulk.spilled.as_mut()) else { return };
+        let Some(spilled) = self.bulk.as_mut().map(|bulk| &mut bulk.spilled) else { return };
         let mut spans = Vec::new();
         for (last_seq, span) in spilled.log.iter_mut().filter(|(last_seq, _)| *last_seq > savepoint) {
             *last_seq = savepoint;
@@ -300,7 +295,7 @@ impl Txn {
             writes.push((Write { key, value, landing }, Sequenced { seq, strength, history }));
         }
         self.start_writes(requests_of(writes));
-        if let Some(spilled) = self.bulk.as_mut().and_then(|bulk| bulk.spilled.as_mut()) {
+        if let Some(spilled) = self.bulk.as_mut().map(|bulk| &mut bulk.spilled) {
             spilled.is_spilling = true;
         }
         Ok(())
@@ -311,7 +306,7 @@ impl Txn {
         self.enter();
         self.wrote_bulk = true;
         let bulk = self.bulk.get_or_insert_with(|| Bulk::new(Key::copy_from_slice(index_prefix(key))));
-        (bulk.anchor.clone(), bulk.spilled.get_or_insert_default())
+        (bulk.anchor.clone(), &mut bulk.spilled)
     }
 
     fn start_writes(&mut self, requests: Vec<Vec<(Write, Sequenced)>>) {

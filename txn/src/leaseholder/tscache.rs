@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use meridian_clock::Timestamp;
-use meridian_clock::controls::{self, Control};
+use meridian_clock::controls::Control;
 use meridian_storage::key::INDEX_PREFIX_BYTES;
 use meridian_storage::mvcc::AttemptId;
 use meridian_storage::{Key, Span};
@@ -157,7 +157,7 @@ impl TimestampCache {
     }
 
     /// From now on its memory counts towards `budget`.
-    pub fn charge_to(&mut self, budget: Arc<MarkBudget>) {
+    pub(crate) fn charge_to(&mut self, budget: Arc<MarkBudget>) {
         self.charge = Charge::new(budget);
         self.charge.set(self.bytes());
     }
@@ -168,7 +168,7 @@ impl TimestampCache {
     }
 
     /// `attempt` reads `key` at `ts`.
-    pub fn raise_point(&mut self, key: &Key, ts: Timestamp, attempt: AttemptId) {
+    pub(crate) fn raise_point(&mut self, key: &Key, ts: Timestamp, attempt: AttemptId) {
         // NOBODY prevents what recovery did not find.
         let prevents = attempt == crate::attempt::NOBODY;
         if ts <= self.low || (if prevents { Control::Prevention } else { Control::TimestampCache }).is_off() {
@@ -179,7 +179,7 @@ impl TimestampCache {
     }
 
     /// `attempt` reads `span` at `ts`.
-    pub fn raise_span(&mut self, span: &Span, ts: Timestamp, attempt: AttemptId) {
+    pub(crate) fn raise_span(&mut self, span: &Span, ts: Timestamp, attempt: AttemptId) {
         if ts <= self.low || span.is_empty() || Control::TimestampCache.is_off() {
             return;
         }
@@ -193,13 +193,13 @@ impl TimestampCache {
     }
 
     /// The higher of [`Self::floor`] and `least`. Marks below `least` are not searched.
-    pub fn floor_from(&self, key: &[u8], attempt: AttemptId, least: Timestamp) -> Timestamp {
+    pub(crate) fn floor_from(&self, key: &[u8], attempt: AttemptId, least: Timestamp) -> Timestamp {
         let least = if self.low == Timestamp::ZERO { least } else { least.max(self.low.next()) };
         self.old.floor(key, attempt, self.young.floor(key, attempt, least))
     }
 
     /// The least timestamp at which `attempt` may write anywhere in `span` as far as reads go.
-    pub fn floor_span(&self, span: &Span, attempt: AttemptId) -> Timestamp {
+    pub(crate) fn floor_span(&self, span: &Span, attempt: AttemptId) -> Timestamp {
         let low = if self.low == Timestamp::ZERO { Timestamp::ZERO } else { self.low.next() };
         low.max(self.young.floor_span(span, attempt)).max(self.old.floor_span(span, attempt))
     }
@@ -232,7 +232,7 @@ impl TimestampCache {
     }
 
     /// Raises the mark under everything.
-    pub fn raise_low(&mut self, low: Timestamp) {
+    pub(crate) fn raise_low(&mut self, low: Timestamp) {
         self.low = self.low.max(low);
     }
 
@@ -263,7 +263,7 @@ impl TimestampCache {
     }
 
     /// What a predecessor handed over.
-    pub fn taken_over(bytes: &[u8]) -> Result<Self, String> {
+    pub(crate) fn taken_over(bytes: &[u8]) -> Result<Self, String> {
         let wire: Wire = postcard::from_bytes(bytes).map_err(|e| format!("timestamp cache: {e}"))?;
         let mut cache = TimestampCache::new(wire.low);
         for (key, mark) in wire.points {

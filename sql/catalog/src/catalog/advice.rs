@@ -1,12 +1,8 @@
 //! What a schema tells PostgreSQL's storage. Ours does not follow it: it is shown by the system catalog, and so in dumps.
 
-use meridian_storage::Version;
 use serde::{Deserialize, Serialize};
 
 use super::descriptor::{IndexDescriptor, Oid};
-
-/// The cluster version from which the catalog stores the options of columns and of types.
-pub const OPTIONS_SINCE: Version = Version::GATEWAY_LEASES;
 
 /// What is said of a column.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use imbl::{OrdMap, OrdSet, Vector};
-use meridian_storage::{Key, Version};
+use meridian_storage::Key;
 use meridian_txn::api::{Expect, Fingerprint, Known, LockStrength, LockWait, Locking};
 use meridian_txn::{Kv, Txn};
 
@@ -62,8 +62,6 @@ pub struct CatalogChanges {
     temporary_rows: Vec<(Oid, bool)>,
     /// What is wished of the ranges of changed tables.
     placing: Placing,
-    /// Names get keys: somebody began with it, or no node is left that does not know them.
-    keeps_names: bool,
 }
 
 impl CatalogChanges {
@@ -86,7 +84,6 @@ impl CatalogChanges {
             truncated: OrdSet::new(),
             temporary_rows: vec![],
             placing: Placing::default(),
-            keeps_names: base.stored.names_kept || base.forms.allows(Version::NEGOTIATED),
         }
     }
 
@@ -473,13 +470,11 @@ impl CatalogChanges {
             if there { txn.put(note, Bytes::new(), Expect::AsRead)? } else { txn.delete(note)? }
         }
         let names = std::mem::take(&mut self.names);
-        if self.keeps_names {
-            for ((kind, within, name), owner) in names {
-                let key = name_key(kind, within, &name);
-                match owner {
-                    Some(oid) => txn.put(key, encode(&oid)?, Expect::AsRead)?,
-                    None => txn.delete(key)?,
-                }
+        for ((kind, within, name), owner) in names {
+            let key = name_key(kind, within, &name);
+            match owner {
+                Some(oid) => txn.put(key, encode(&oid)?, Expect::AsRead)?,
+                None => txn.delete(key)?,
             }
         }
         self.snapshot.version = next_version();
@@ -496,7 +491,7 @@ impl CatalogChanges {
         }
         let (version, mut log) = read_version(txn, Some(Locking { strength: LockStrength::NoKeyUpdate, wait })).await?;
         log.add(version, version + 1, self.written.keys().map(|(kind, oid)| (kind.letter(), *oid)));
-        log.names_kept |= self.keeps_names;
+        log.names_kept = true;
         txn.put(VERSION_KEY.clone(), encode(&(version + 1))?, Expect::AsRead)?;
         txn.put(LOG_KEY.clone(), encode(&log)?, Expect::AsRead)?;
         self.truncated.iter().try_for_each(|relation| txn.delete(markers::of_truncation(*relation)))?;

@@ -6,7 +6,7 @@
 //!   comment, type, routines   head
 //! ```
 //! The *head* has the fields that every release reads. `Serialize` and `Deserialize` of a descriptor cover the head only. The *tail* has
-//! the fields that exist since [`Version::NEGOTIATED`], and follows the head as a numbered field ([`meridian_storage::grown`]). A tail with
+//! the fields that exist since cluster version 7, and follows the head as a numbered field ([`meridian_storage::grown`]). A tail with
 //! default values is not written, so every release reads an object that uses none of these fields.
 //!
 //! Both are postcard, which has no field names: the lists below keep their fields, types and order. A new field of a descriptor goes into a
@@ -20,59 +20,60 @@ use meridian_storage::grown::{self, Fields, TooEarly, Writer};
 use serde::ser::SerializeStruct;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::advice::{ColumnAdvice, OPTIONS_SINCE, ReplicaIdentity};
+use super::advice::{ColumnAdvice, ReplicaIdentity};
 use super::collation::CollationDescriptor;
 use super::descriptor::*;
 use super::locality::{Regions, TableLocality, Zone};
 use super::not_null::NotNullOptions;
-use super::options::SQL_OF_18;
-use super::partition::{BoundOrder, COLUMN_ORDER};
-use super::sort_keys::{self, SortKeys};
+use super::partition::BoundOrder;
+use super::sort_keys::SortKeys;
 use super::store::Descriptor;
-use super::trigger::TRIGGERS;
 use crate::error::{Result, SqlError, SqlState};
 use crate::privileges::{AclItem, DefaultGrants, Grants, Membership, Policy, RowSecurity, StoredSetting};
 use crate::types::DataType;
 
+/// What the fields up to cluster version 10 wait for: nothing, because every node that runs SQL knows them.
+const RELEASED: Version = Version::OLDEST;
+
 /// The number of the tail among the fields behind a head.
 const TAIL_FIELD: u32 = 1;
 
-/// The number of the field with a partition's own column order, since [`COLUMN_ORDER`].
+/// The number of the field with a partition's own column order.
 const COLUMN_ORDER_FIELD: u32 = 3;
 
-/// The number of the field with a relation's triggers, since [`TRIGGERS`].
+/// The number of the field with a relation's triggers.
 const TRIGGERS_FIELD: u32 = 4;
 
-/// The number of the field with the ids of a table's damaged indexes, since [`Version::GATEWAY_LEASES`].
+/// The number of the field with the ids of a table's damaged indexes.
 const DAMAGED_INDEXES_FIELD: u32 = 12;
 
-/// The number of the field with the mark of a table that records `xmin`, since [`super::xmin::SINCE`].
+/// The number of the field with the mark of a table that records `xmin`.
 const XMIN_FIELD: u32 = 17;
 
-/// The number of the field with the options of a relation's columns, or of a database's types, since [`OPTIONS_SINCE`].
+/// The number of the field with the options of a relation's columns, or of a database's types.
 const OPTIONS_FIELD: u32 = 9;
 
-/// The number of the field with a database's locale, since [`super::locale::SINCE`].
+/// The number of the field with a database's locale.
 const LOCALE_FIELD: u32 = 20;
 
-/// The number of the field with a database's rule for `citext`, since [`Version::GATEWAY_LEASES`].
+/// The number of the field with a database's rule for `citext`.
 const CITEXT_FOLDING_FIELD: u32 = 33;
 
 /// The field of a database that says that a template is no longer marked as one.
 const UNMARKED_TEMPLATE_FIELD: u32 = 34;
-/// The number of the field with the mark of a `SQL_ASCII` database, since [`super::locale::SINCE`].
+/// The number of the field with the mark of a `SQL_ASCII` database.
 const SQL_ASCII_FIELD: u32 = 74;
 
-/// The number of the field with the sort keys of a table's indexes by id, since [`sort_keys::SINCE`].
+/// The number of the field with the sort keys of a table's indexes by id.
 const SORT_KEYS_FIELD: u32 = 70;
 
-/// The number of the field with the orders of a table's range bounds by column, since [`sort_keys::SINCE`].
+/// The number of the field with the orders of a table's range bounds by column.
 const BOUND_ORDERS_FIELD: u32 = 73;
 
 /// The event triggers of a database.
 const EVENT_TRIGGERS_FIELD: u32 = 60;
 
-/// The numbers of the fields since [`SQL_OF_18`]: the ids of virtual columns, the options of NOT NULL constraints by column, the ids of
+/// The numbers of the fields for the SQL of PostgreSQL 16 to 18: the ids of virtual columns, the options of NOT NULL constraints by column, the ids of
 /// indexes `WITHOUT OVERLAPS`, the options of foreign keys, and those of a role's memberships.
 const VIRTUAL_COLUMNS_FIELD: u32 = 40;
 const NOT_NULL_FIELD: u32 = 41;
@@ -80,7 +81,7 @@ const WITHOUT_OVERLAPS_FIELD: u32 = 42;
 const KEY_OPTIONS_FIELD: u32 = 43;
 const MEMBERSHIP_OPTIONS_FIELD: u32 = 44;
 
-/// The number of the field with the options of a table's checks, since [`SQL_OF_18`].
+/// The number of the field with the options of a table's checks.
 const CHECK_OPTIONS_FIELD: u32 = 65;
 
 /// Implements `Serialize` and `Deserialize` for a descriptor's head, and defines the struct of its tail under the given serde name.
@@ -364,15 +365,15 @@ fn bound_orders_of(relation: &RelationDescriptor) -> BTreeMap<u32, BoundOrder> {
 fn write_fields_of_18(relation: &RelationDescriptor, writer: &mut Writer) -> std::result::Result<(), TooEarly> {
     let columns = crate::rights::check::columns(relation);
     let computed: Vec<u32> = columns.iter().filter(|column| column.is_virtual).map(|column| column.id).collect();
-    writer.field(SQL_OF_18, VIRTUAL_COLUMNS_FIELD, &computed)?;
+    writer.field(RELEASED, VIRTUAL_COLUMNS_FIELD, &computed)?;
     let named = columns.iter().filter(|column| column.not_null_options != NotNullOptions::default());
     let named: BTreeMap<u32, NotNullOptions> = named.map(|column| (column.id, column.not_null_options.clone())).collect();
-    writer.field(SQL_OF_18, NOT_NULL_FIELD, &named)?;
+    writer.field(RELEASED, NOT_NULL_FIELD, &named)?;
     let indexes = relation.table().into_iter().flat_map(|table| &table.indexes);
     let temporal: Vec<u32> = indexes.filter(|index| index.without_overlaps).map(|index| index.id).collect();
-    writer.field(SQL_OF_18, WITHOUT_OVERLAPS_FIELD, &temporal)?;
-    writer.field(SQL_OF_18, CHECK_OPTIONS_FIELD, &relation.check_options)?;
-    writer.field(SQL_OF_18, KEY_OPTIONS_FIELD, &relation.key_options)
+    writer.field(RELEASED, WITHOUT_OVERLAPS_FIELD, &temporal)?;
+    writer.field(RELEASED, CHECK_OPTIONS_FIELD, &relation.check_options)?;
+    writer.field(RELEASED, KEY_OPTIONS_FIELD, &relation.key_options)
 }
 
 fn read_fields_of_18(relation: &mut RelationDescriptor, fields: &mut Fields) -> postcard::Result<()> {
@@ -392,22 +393,9 @@ fn read_fields_of_18(relation: &mut RelationDescriptor, fields: &mut Fields) -> 
 }
 
 impl Descriptor {
-    /// The version since which this kind exists.
-    fn since(&self) -> Version {
-        match self {
-            Descriptor::Comment(_) | Descriptor::Type(_) => Version::NEGOTIATED,
-            Descriptor::Routines(_) => super::routine::SINCE,
-            Descriptor::UserObjects(_) => super::user_objects::SINCE,
-            _ => Version::OLDEST,
-        }
-    }
-
     /// The bytes that are stored, in a cluster at version `active`: the head, then the tail.
     pub(super) fn to_stored(&self, active: Version) -> Result<Bytes> {
         let too_early = |early: TooEarly| SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, early.to_string());
-        if self.since() > active {
-            return Err(too_early(TooEarly { active, needed: self.since() }));
-        }
         let mut writer = Writer::new(self, active).map_err(|e| SqlError::internal(format!("encoding for the catalog: {e}")))?;
         self.write_tail(&mut writer).map_err(too_early)?;
         Ok(writer.finish().into())
@@ -423,34 +411,33 @@ impl Descriptor {
     }
 
     fn write_tail(&self, writer: &mut Writer) -> std::result::Result<(), TooEarly> {
-        let since = Version::NEGOTIATED;
         match self {
             Descriptor::Database(database) => {
-                writer.field(since, TAIL_FIELD, &DatabaseTail::of(database))?;
-                writer.field(OPTIONS_SINCE, OPTIONS_FIELD, &database.type_options)?;
-                writer.field(super::locale::SINCE, LOCALE_FIELD, &database.locale)?;
-                writer.field(super::locale::SINCE, SQL_ASCII_FIELD, &database.is_sql_ascii)?;
-                writer.field(Version::GATEWAY_LEASES, CITEXT_FOLDING_FIELD, &database.has_simple_citext_folding)?;
-                writer.field(super::templates::SINCE, UNMARKED_TEMPLATE_FIELD, &database.is_unmarked_template)?;
-                writer.field(super::event_trigger::SINCE, EVENT_TRIGGERS_FIELD, &database.event_triggers)
+                writer.field(RELEASED, TAIL_FIELD, &DatabaseTail::of(database))?;
+                writer.field(RELEASED, OPTIONS_FIELD, &database.type_options)?;
+                writer.field(RELEASED, LOCALE_FIELD, &database.locale)?;
+                writer.field(RELEASED, SQL_ASCII_FIELD, &database.is_sql_ascii)?;
+                writer.field(RELEASED, CITEXT_FOLDING_FIELD, &database.has_simple_citext_folding)?;
+                writer.field(RELEASED, UNMARKED_TEMPLATE_FIELD, &database.is_unmarked_template)?;
+                writer.field(RELEASED, EVENT_TRIGGERS_FIELD, &database.event_triggers)
             }
-            Descriptor::Schema(schema) => writer.field(since, TAIL_FIELD, &SchemaTail::of(schema)),
+            Descriptor::Schema(schema) => writer.field(RELEASED, TAIL_FIELD, &SchemaTail::of(schema)),
             Descriptor::Role(role) => {
-                writer.field(since, TAIL_FIELD, &RoleTail::of(role))?;
-                writer.field(SQL_OF_18, MEMBERSHIP_OPTIONS_FIELD, &role.membership_options)
+                writer.field(RELEASED, TAIL_FIELD, &RoleTail::of(role))?;
+                writer.field(RELEASED, MEMBERSHIP_OPTIONS_FIELD, &role.membership_options)
             }
             Descriptor::Relation(relation) => {
-                writer.field(since, TAIL_FIELD, &RelationTails::of(relation))?;
+                writer.field(RELEASED, TAIL_FIELD, &RelationTails::of(relation))?;
                 write_fields_of_18(relation, writer)?;
-                writer.field(sort_keys::SINCE, SORT_KEYS_FIELD, &sort_keys_of(relation))?;
-                writer.field(sort_keys::SINCE, BOUND_ORDERS_FIELD, &bound_orders_of(relation))?;
-                writer.field(COLUMN_ORDER, COLUMN_ORDER_FIELD, &relation.column_order)?;
-                writer.field(TRIGGERS, TRIGGERS_FIELD, &relation.triggers)?;
-                writer.field(super::xmin::SINCE, XMIN_FIELD, &relation.xmin_tracking)?;
-                writer.field(OPTIONS_SINCE, OPTIONS_FIELD, &column_options(relation))?;
+                writer.field(RELEASED, SORT_KEYS_FIELD, &sort_keys_of(relation))?;
+                writer.field(RELEASED, BOUND_ORDERS_FIELD, &bound_orders_of(relation))?;
+                writer.field(RELEASED, COLUMN_ORDER_FIELD, &relation.column_order)?;
+                writer.field(RELEASED, TRIGGERS_FIELD, &relation.triggers)?;
+                writer.field(RELEASED, XMIN_FIELD, &relation.xmin_tracking)?;
+                writer.field(RELEASED, OPTIONS_FIELD, &column_options(relation))?;
                 let indexes = relation.table().into_iter().flat_map(|table| &table.indexes);
                 let damaged: Vec<u32> = indexes.filter(|index| index.damaged).map(|index| index.id).collect();
-                writer.field(Version::GATEWAY_LEASES, DAMAGED_INDEXES_FIELD, &damaged)
+                writer.field(RELEASED, DAMAGED_INDEXES_FIELD, &damaged)
             }
             Descriptor::Comment(_) | Descriptor::Type(_) | Descriptor::Routines(_) | Descriptor::UserObjects(_) => Ok(()),
         }
@@ -525,20 +512,18 @@ mod tests {
         SchemaDescriptor { id: 16_400, database: 5, name: "s".into(), owner: 10, comment: None, ..SchemaDescriptor::default() }
     }
 
-    /// The stored catalog of binaries that know no versions, to the byte: what they wrote is read, and what is written until the cluster rises they read.
+    /// The stored catalog of binaries that know no versions, to the byte.
     #[test]
     fn descriptors_of_the_oldest_version_keep_their_bytes() {
-        let stored = Descriptor::Schema(schema()).to_stored(Version::OLDEST).unwrap();
+        let stored = Descriptor::Schema(schema()).to_stored(Version::OLDEST_SERVED).unwrap();
         assert_eq!(&stored[..], b"\x01\x90\x80\x01\x05\x01s\x0a\x00");
         assert_eq!(Descriptor::from_stored(&stored).unwrap(), Descriptor::Schema(schema()));
     }
 
     #[test]
-    fn what_older_nodes_cannot_keep_waits_for_the_rise() {
+    fn a_comment_is_read_back() {
         let comment = Descriptor::Comment(CommentDescriptor { object: 10, on: Commented::Role, text: "the first".into() });
-        let early = comment.to_stored(Version::OLDEST).unwrap_err();
-        assert!(early.code == SqlState::FEATURE_NOT_SUPPORTED && early.message.contains("finish the upgrade"), "{early:?}");
-        assert_eq!(Descriptor::from_stored(&comment.to_stored(Version::NEGOTIATED).unwrap()).unwrap(), comment);
+        assert_eq!(Descriptor::from_stored(&comment.to_stored(Version::OLDEST_SERVED).unwrap()).unwrap(), comment);
     }
 
     /// The next release gives schemas a default collation, in a field behind the descriptor.
@@ -562,13 +547,12 @@ mod tests {
         RelationDescriptor { id: 16_400, name: "t".into(), kind, ..RelationDescriptor::default() }
     }
 
-    /// Checks that `descriptor` is stored as its head followed by `tail`, is read back, and is refused while nodes would drop the tail.
+    /// Checks that `descriptor` is stored as its head followed by `tail`, and is read back.
     fn assert_tail(descriptor: Descriptor, tail: &[u8]) {
-        let stored = descriptor.to_stored(Version::NEGOTIATED).unwrap();
+        let stored = descriptor.to_stored(Version::OLDEST_SERVED).unwrap();
         let head = postcard::to_stdvec(&descriptor).unwrap();
         assert_eq!(stored, [&head[..], &[1, tail.len() as u8], tail].concat());
         assert_eq!(Descriptor::from_stored(&stored).unwrap(), descriptor);
-        assert_eq!(descriptor.to_stored(Version::OLDEST).unwrap_err().code, SqlState::FEATURE_NOT_SUPPORTED);
     }
 
     #[test]
@@ -609,24 +593,22 @@ mod tests {
     }
 
     #[test]
-    fn the_xmin_mark_is_stored_only_once_every_node_reads_it() {
+    fn the_xmin_mark_is_read_back() {
         let xmin_tracking = Some(crate::catalog::xmin::XminTracking { storage: 16_400, initial: 7, writer: None });
         let marked = RelationDescriptor { xmin_tracking, ..relation(RelationKind::View(ViewDescriptor::default())) };
         let marked = Descriptor::Relation(Box::new(marked));
-        assert_eq!(marked.to_stored(Version::NEGOTIATED).unwrap_err().code, SqlState::FEATURE_NOT_SUPPORTED);
-        assert_eq!(Descriptor::from_stored(&marked.to_stored(crate::catalog::xmin::SINCE).unwrap()).unwrap(), marked);
+        assert_eq!(Descriptor::from_stored(&marked.to_stored(Version::OLDEST_SERVED).unwrap()).unwrap(), marked);
     }
 
     #[test]
-    fn a_column_order_is_stored_only_once_every_node_reads_it() {
+    fn a_column_order_is_read_back() {
         let partition = RelationDescriptor { column_order: vec![2, 0, 1], ..relation(RelationKind::View(ViewDescriptor::default())) };
         let partition = Descriptor::Relation(Box::new(partition));
-        assert_eq!(Descriptor::from_stored(&partition.to_stored(COLUMN_ORDER).unwrap()).unwrap(), partition);
-        assert_eq!(partition.to_stored(Version::NEGOTIATED).unwrap_err().code, SqlState::FEATURE_NOT_SUPPORTED);
+        assert_eq!(Descriptor::from_stored(&partition.to_stored(Version::OLDEST_SERVED).unwrap()).unwrap(), partition);
     }
 
     #[test]
-    fn the_sql_of_18_is_stored_only_once_every_node_reads_it() {
+    fn the_sql_of_18_is_read_back() {
         let with_column = |column| {
             let table = TableDescriptor {
                 columns: vec![column],
@@ -650,26 +632,23 @@ mod tests {
             with_column(ColumnDescriptor { not_null_options, ..ColumnDescriptor::default() }),
             Descriptor::Role(RoleDescriptor { membership_options: [(7, no_set)].into(), ..RoleDescriptor::default() }),
         ] {
-            assert_eq!(Descriptor::from_stored(&descriptor.to_stored(SQL_OF_18).unwrap()).unwrap(), descriptor);
-            assert_eq!(descriptor.to_stored(Version::NEGOTIATED).unwrap_err().code, SqlState::FEATURE_NOT_SUPPORTED);
+            assert_eq!(Descriptor::from_stored(&descriptor.to_stored(Version::OLDEST_SERVED).unwrap()).unwrap(), descriptor);
         }
     }
 
     #[test]
-    fn triggers_are_stored_only_once_every_node_reads_them() {
+    fn triggers_are_read_back() {
         let mut table = relation(RelationKind::View(ViewDescriptor::default()));
         table.triggers.disabled_keys.push(16_401);
         let table = Descriptor::Relation(Box::new(table));
-        assert_eq!(Descriptor::from_stored(&table.to_stored(TRIGGERS).unwrap()).unwrap(), table);
-        assert_eq!(table.to_stored(Version::NEGOTIATED).unwrap_err().code, SqlState::FEATURE_NOT_SUPPORTED);
+        assert_eq!(Descriptor::from_stored(&table.to_stored(Version::OLDEST_SERVED).unwrap()).unwrap(), table);
     }
 
     #[test]
-    fn options_of_types_are_stored_only_once_every_node_reads_them() {
+    fn options_of_types_are_read_back() {
         let options = crate::catalog::types::TypeOptions { collation: Some("C".into()), ..Default::default() };
         let database = Descriptor::Database(DatabaseDescriptor { type_options: [(7, options)].into(), ..DatabaseDescriptor::default() });
-        assert_eq!(Descriptor::from_stored(&database.to_stored(OPTIONS_SINCE).unwrap()).unwrap(), database);
-        assert_eq!(database.to_stored(Version::NEGOTIATED).unwrap_err().code, SqlState::FEATURE_NOT_SUPPORTED);
+        assert_eq!(Descriptor::from_stored(&database.to_stored(Version::OLDEST_SERVED).unwrap()).unwrap(), database);
     }
 
     #[test]
@@ -681,7 +660,7 @@ mod tests {
                 ..ViewDescriptor::default()
             }))))
         };
-        assert_eq!(view(None).to_stored(Version::OLDEST).unwrap(), postcard::to_stdvec(&view(None)).unwrap());
+        assert_eq!(view(None).to_stored(Version::OLDEST_SERVED).unwrap(), postcard::to_stdvec(&view(None)).unwrap());
         assert_tail(view(Some("C")), &[&[0_u8; 19][..], &[1, 3, 0, 0, 1, 1, b'C', 0, 0, 0, 0, 0, 0], &[0]].concat());
     }
 }

@@ -10,8 +10,8 @@
 //! column. Other indexes stay at their ordinary place. An index keeps its [`Buckets`] for as long as it keeps its entries.
 
 use bytes::Bytes;
+use meridian_storage::Span;
 use meridian_storage::key::{BUCKET_PREFIX, INDEX_PREFIX_BYTES, bucket_of};
-use meridian_storage::{Span, Version};
 
 use super::descriptor::{IndexDescriptor, Oid, StorageOption, TableDescriptor};
 use super::keys::{index_prefix, table_prefix};
@@ -19,8 +19,6 @@ use crate::error::Result;
 use crate::types::{DataType, Datum};
 use crate::value;
 
-/// The cluster version from which tables can be co-located.
-pub const SINCE: Version = Version::SPILLED_WRITES;
 /// The storage parameter that names the column.
 pub const COLUMN_OPTION: &str = "colocate_by";
 /// The storage parameter with the number of buckets.

@@ -228,7 +228,7 @@ pub struct RelationDescriptor {
     pub kind: RelationKind,
     /// `UNLOGGED`: change streams skip the table. Its rows are as durable as any other.
     pub unlogged: bool,
-    /// Writers take the table's locks first ([`super::table_locks`]).
+    /// Releases before cluster version 8 marked a table for LOCK TABLE with it. It is only stored.
     pub lockable: bool,
     /// `CREATE TABLE … OF`: the composite type that the columns are from.
     pub of_type: Option<Oid>,

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use meridian_storage::Version;
 use serde::{Deserialize, Serialize};
 
 use super::descriptor::Oid;
@@ -11,9 +10,6 @@ use super::partition::parts;
 use super::snapshot::CatalogSnapshot;
 use super::trigger::TriggerFiring;
 use super::uses::Use;
-
-/// The cluster version from which event triggers can be created.
-pub const SINCE: Version = Version::GATEWAY_LEASES;
 
 /// An event trigger.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -8,7 +8,6 @@
 //! The objects of some extensions exist only in a database that has created them ([`must_be_created`]). The search path finds their types like those
 //! of users. Their functions and operators are found under any search path, since stored texts have no schema for them.
 
-use meridian_storage::Version;
 use sqlparser::ast::{self, BinaryOperator, Expr, Spanned};
 
 use super::descriptor::Oid;
@@ -59,19 +58,6 @@ pub const EXTENSIONS: &[BuiltInExtension] = &[
     built_in("uuid-ossp", "1.1", "functions that create UUIDs"),
     built_in("vector", "0.8.1", "vector, halfvec and sparsevec, with indexes for nearest-neighbor search"),
 ];
-
-/// The cluster version from which a database may create an extension.
-pub fn available_since(extension: &str) -> Version {
-    match extension {
-        pg_cron::EXTENSION => Version::LARGE_CLUSTERS,
-        "vector" => Version::SPILLED_WRITES,
-        _ if must_be_created(extension) => CREATED_SINCE,
-        _ => Version::OLDEST,
-    }
-}
-
-/// The cluster version from which every node knows the extensions that [`must_be_created`].
-pub const CREATED_SINCE: Version = Version::GATEWAY_LEASES;
 
 /// Whether the objects of an extension exist only after `CREATE EXTENSION`.
 pub fn must_be_created(extension: &str) -> bool {
@@ -130,7 +116,7 @@ pub fn function_prefix(function: u32) -> String {
 }
 
 /// Removes the schema from the name of an extension's function, operator or type, in an expression that is about to be stored.
-pub fn unqualify(expr: &mut Expr) {
+pub(crate) fn unqualify(expr: &mut Expr) {
     if let Some(unqualified) = unqualified_prefix_operator(expr) {
         *expr = unqualified;
     }

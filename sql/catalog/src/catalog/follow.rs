@@ -11,7 +11,6 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use meridian_clock::{Timestamp, heavy};
@@ -118,9 +117,6 @@ impl CatalogStore {
             txn.glance(false);
             known
         });
-        if self.elsewhere.load(Ordering::Relaxed) != known.is_none() {
-            self.elsewhere.store(known.is_none(), Ordering::Relaxed);
-        }
         self.at_hand(&known?)
     }
 

@@ -313,6 +313,6 @@ mod tests {
         let clock = Clock::new(physical).unwrap();
         let config = Config { gc_ttl: TTL, gc_period: Duration::from_secs(1), ..Config::default() };
         let (node, _) = solo::start_with_host(Arc::new(MemoryEngine::new()), clock, &Entropy::seeded(7), TaskGroup::new(), config);
-        CatalogStore::new(node as Arc<Kv>)
+        CatalogStore::new(node)
     }
 }

@@ -6,19 +6,17 @@
 //! So a chunk has the bucket, partition and region of its row. The row holds a reference (`meridian_storage::row`).
 
 use meridian_storage::key::INDEX_PREFIX_BYTES;
-use meridian_storage::{Key, Span, Version};
+use meridian_storage::{Key, Span};
 
 use super::colocation::{Buckets, ordinary_key};
 use super::descriptor::{ColumnDescriptor, TableDescriptor};
 use super::keys::index_prefix;
 use crate::types::DataType;
 
-/// The cluster version from which values are stored apart.
-pub const SINCE: Version = Version::SPILLED_WRITES;
 /// The id of the hidden index. No descriptor lists it.
 pub const INDEX: u32 = 1 << 30;
 /// A value of more bytes is stored apart.
-pub const INLINE_BYTES_MAX: usize = meridian_clock::thresholds::INLINE_BYTES.usual();
+pub(crate) const INLINE_BYTES_MAX: usize = meridian_clock::thresholds::INLINE_BYTES.usual();
 
 /// The bytes behind the row's part of a chunk's key.
 const SUFFIX_BYTES: usize = 8;
@@ -46,7 +44,7 @@ pub fn may_be_large(column: &ColumnDescriptor) -> bool {
 }
 
 /// Whether a table may have chunks.
-pub fn has_large_columns(table: &TableDescriptor) -> bool {
+pub(crate) fn has_large_columns(table: &TableDescriptor) -> bool {
     table.columns.iter().any(may_be_large)
 }
 

@@ -3,7 +3,6 @@
 //! Locales of the operating system are not used, because they differ between nodes. A name such as `en_US.UTF-8` stands for the order that
 //! ICU has for that language.
 
-use meridian_storage::Version;
 use serde::{Deserialize, Serialize};
 
 use super::collation::{Order, built_in};
@@ -11,8 +10,6 @@ use super::descriptor::{DatabaseDescriptor, Oid};
 use super::snapshot::CatalogSnapshot;
 use crate::encoding::Encoding;
 
-/// The cluster version from which a database can have a locale of its own.
-pub const SINCE: Version = Version::GATEWAY_LEASES;
 /// `LC_COLLATE` of a database without a locale of its own.
 pub const DEFAULT_COLLATE: &str = "C";
 /// `LC_CTYPE` of a database without a locale of its own.

@@ -18,7 +18,7 @@
 //!   follow         how a gateway comes by the catalog: everything once, then what changes
 //!   changes        what a transaction changes, up to its commit
 //!   compatibility  whether what a transaction has read holds under a newer catalog
-//!   object_locks   which tables and other objects a statement locks; table_locks: the same before cluster version 8
+//!   object_locks   which tables and other objects a statement locks
 //!   predefined     the roles that PostgreSQL brings: pg_monitor, …
 //!   statistics     what ANALYZE found out
 //!   growth         row estimates for tables that have outgrown their statistics
@@ -91,7 +91,6 @@ pub mod statistics;
 pub mod store;
 pub mod system;
 pub mod system_18;
-pub mod table_locks;
 pub mod templates;
 pub mod temporary;
 pub mod terms;

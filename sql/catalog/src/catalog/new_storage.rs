@@ -5,8 +5,6 @@
 
 use std::collections::BTreeMap;
 
-use meridian_storage::Version;
-
 use super::backup::storage_of;
 use super::changes::CatalogChanges;
 use super::colocation::{Buckets, ordinary_key};
@@ -14,9 +12,6 @@ use super::descriptor::{Oid, RelationDescriptor, RelationKind};
 use super::keys::table_prefix;
 use super::locality::of_relation;
 use super::snapshot::CatalogSnapshot;
-
-/// The cluster version from which new storage is ingested.
-pub const SINCE: Version = Version::LARGE_CLUSTERS;
 
 /// Index ids from here up to twice this number contain an OID. Those of hidden indexes lie above.
 const FIRST_UNIQUE_INDEX: u32 = 1 << 28;
@@ -39,7 +34,7 @@ pub fn is_ingestible(relation: &RelationDescriptor) -> bool {
 /// Whether the table may get new storage if it is empty. Partitions share theirs, and a placement would apply to new storage only after the commit.
 pub fn is_replaceable(catalog: &CatalogSnapshot, relation: &RelationDescriptor) -> bool {
     let is_partitioned = relation.partitioned.is_some() || relation.partition.is_some();
-    catalog.forms.allows(SINCE) && !is_partitioned && of_relation(catalog, relation.id).is_empty()
+    !is_partitioned && of_relation(catalog, relation.id).is_empty()
 }
 
 impl CatalogChanges {

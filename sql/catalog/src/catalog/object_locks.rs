@@ -17,14 +17,14 @@ use meridian_txn::api::{LockMode, ObjectLock};
 use rustc_hash::FxHashSet;
 
 use super::changes::CatalogChanges;
-use super::descriptor::{DatabaseDescriptor, Oid, RelationDescriptor, TableDescriptor};
+use super::descriptor::{DatabaseDescriptor, Oid, ReferentialAction, RelationDescriptor, RelationKind, TableDescriptor};
 use super::objects::Kind;
 use super::replication::recording::newly_recorded;
 use super::routine::{Routine, stored_routines};
 use super::snapshot::CatalogSnapshot;
-use super::table_locks::{Mode, is_written_with, with_rows};
 use super::trigger::TriggerEvent;
 use super::uses::{self, Use, Uses};
+use crate::error::{Result, SqlError, SqlState};
 
 /// The first byte of the names of these locks. No stored key begins with it.
 const PREFIX: u8 = b'O';
@@ -73,10 +73,10 @@ impl Lockable {
     }
 }
 
-impl From<Mode> for LockMode {
-    fn from(mode: Mode) -> LockMode {
-        LockMode::ALL[mode as usize]
-    }
+/// The mode that LOCK TABLE calls `name`, in lower case.
+pub fn mode_named(name: &str) -> Option<LockMode> {
+    let shown = name.replace(' ', "") + "lock";
+    LockMode::ALL.into_iter().find(|mode| mode_name(*mode).eq_ignore_ascii_case(&shown))
 }
 
 /// The name of a mode in `pg_locks`.
@@ -104,7 +104,7 @@ pub struct Target {
     /// A table, a partition or a view.
     pub relation: Oid,
     /// In which mode.
-    pub mode: Mode,
+    pub mode: LockMode,
     /// The statement may check the table's own foreign keys.
     pub reads_parents: bool,
     /// The statement may delete or change keys that other tables refer to.
@@ -113,13 +113,13 @@ pub struct Target {
 
 impl Target {
     /// A lock on the relation alone.
-    pub fn alone(relation: Oid, mode: Mode) -> Self {
+    pub fn alone(relation: Oid, mode: LockMode) -> Self {
         Target { relation, mode, reads_parents: false, reaches_children: false }
     }
 
     /// A table whose rows are inserted, deleted, or both.
     pub fn written(relation: Oid, inserts: bool, deletes: bool) -> Self {
-        Target { relation, mode: Mode::RowExclusive, reads_parents: inserts, reaches_children: deletes }
+        Target { relation, mode: LockMode::RowExclusive, reads_parents: inserts, reaches_children: deletes }
     }
 
     /// As [`Self::updated`], for a table whose BEFORE triggers may set any column.
@@ -142,7 +142,7 @@ impl Target {
 
 /// The locks of a statement with these targets.
 pub fn for_statement(catalog: &CatalogSnapshot, targets: &[Target]) -> Arc<[ObjectLock]> {
-    let mut locks = std::collections::BTreeMap::<Oid, Mode>::new();
+    let mut locks = std::collections::BTreeMap::<Oid, LockMode>::new();
     let (mut seen, mut rest) = (FxHashSet::default(), targets.to_vec());
     while let Some(target) = rest.pop() {
         let Some(relation) = with_rows(catalog, target.relation) else { continue };
@@ -152,17 +152,65 @@ pub fn for_statement(catalog: &CatalogSnapshot, targets: &[Target]) -> Arc<[Obje
         locks.entry(relation.id).and_modify(|mode| *mode = target.mode.max(*mode)).or_insert(target.mode);
         let Some(table) = relation.table() else { continue };
         if target.reads_parents {
-            rest.extend(table.foreign_keys.iter().map(|key| Target::alone(key.referenced_table, Mode::RowShare)));
+            rest.extend(table.foreign_keys.iter().map(|key| Target::alone(key.referenced_table, LockMode::RowShare)));
         }
         if target.reaches_children {
             let of_child = |child: &Oid| match is_written_with(catalog, *child, relation.id) {
                 true => Target::written(*child, true, true),
-                false => Target::alone(*child, Mode::RowShare),
+                false => Target::alone(*child, LockMode::RowShare),
             };
             rest.extend(table.referenced_by.iter().map(of_child));
         }
     }
-    locks.into_iter().map(|(table, mode)| on_relation(table, mode.into())).collect()
+    locks.into_iter().map(|(table, mode)| on_relation(table, mode)).collect()
+}
+
+/// The table that has the rows of a relation: a partition has none of its own.
+fn with_rows(catalog: &CatalogSnapshot, relation: Oid) -> Option<&Arc<RelationDescriptor>> {
+    let mut found = catalog.relations.get(&relation)?;
+    while let Some(partition) = &found.partition {
+        found = catalog.relations.get(&partition.parent)?;
+    }
+    Some(found)
+}
+
+/// The relations that LOCK TABLE locks for `relation`: a table and its children, or a view and the views and tables that it reads.
+pub fn for_lock_table(catalog: &CatalogSnapshot, relation: &RelationDescriptor) -> Result<Vec<Oid>> {
+    let refused = match &relation.kind {
+        RelationKind::Table(_) if relation.materialized.is_some() => Some("materialized views"),
+        RelationKind::Sequence(_) => Some("sequences"),
+        _ => None,
+    };
+    if let Some(kind) = refused {
+        let error = SqlError::new(SqlState::WRONG_OBJECT_TYPE, format!("cannot lock relation \"{}\"", relation.name));
+        return Err(error.detail(format!("This operation is not supported for {kind}.")));
+    }
+    let (mut locked, mut seen, mut rest) = (vec![], FxHashSet::default(), vec![relation.id]);
+    while let Some(next) = rest.pop() {
+        let Some(relation) = with_rows(catalog, next).filter(|relation| seen.insert(relation.id)) else { continue };
+        match &relation.kind {
+            RelationKind::Table(_) if relation.materialized.is_none() => {
+                locked.push(relation.id);
+                rest.extend(relation.heirs.iter().rev());
+            }
+            RelationKind::View(view) => {
+                locked.push(relation.id);
+                rest.extend(view.depends_on.iter().rev());
+            }
+            _ => {}
+        }
+    }
+    Ok(locked)
+}
+
+/// Whether a foreign key of `child` changes its rows with those of `parent`.
+fn is_written_with(catalog: &CatalogSnapshot, child: Oid, parent: Oid) -> bool {
+    let acts = |action: ReferentialAction| !matches!(action, ReferentialAction::NoAction | ReferentialAction::Restrict);
+    let Some(child) = catalog.relations.get(&child) else { return false };
+    child.region_key().is_some_and(|(_, key)| key.referenced_table == parent)
+        || child.table().is_some_and(|child| {
+            child.foreign_keys.iter().any(|key| key.referenced_table == parent && (acts(key.on_delete) || acts(key.on_update)))
+        })
 }
 
 /// The locks of one step of a schema change.
@@ -355,7 +403,7 @@ mod tests {
     #[test]
     fn modes_keep_their_names() {
         for name in ["access share", "row share", "row exclusive", "share update exclusive", "share", "share row exclusive", "exclusive"] {
-            let shown = mode_name(Mode::named(name).unwrap().into());
+            let shown = mode_name(mode_named(name).unwrap());
             assert_eq!(shown.to_lowercase(), name.replace(' ', "") + "lock");
         }
     }

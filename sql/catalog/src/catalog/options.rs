@@ -1,14 +1,10 @@
-//! What descriptors store of the SQL that PostgreSQL 16 to 18 have added. All of it waits for [`SQL_OF_18`].
+//! What descriptors store of the SQL that PostgreSQL 16 to 18 have added.
 
 use std::borrow::Cow;
 
-use meridian_storage::Version;
 use serde::{Deserialize, Serialize};
 
 use super::descriptor::{CheckDescriptor, IndexDescriptor, Oid, RelationDescriptor, RoleDescriptor, TableDescriptor};
-
-/// The cluster version from which virtual columns, temporal and unenforced constraints, and options of memberships can be stored.
-pub const SQL_OF_18: Version = Version::GATEWAY_LEASES;
 
 /// `GRANT … WITH INHERIT | SET …`
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

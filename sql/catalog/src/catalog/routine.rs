@@ -5,7 +5,6 @@
 
 use std::sync::Arc;
 
-use meridian_storage::Version;
 use serde::{Deserialize, Serialize};
 use sqlparser::ast::{Ident, ObjectName};
 
@@ -17,9 +16,6 @@ use crate::functions::{FunctionBody, FunctionDef, Volatility};
 use crate::privileges::Grants;
 use crate::types::DataType;
 use crate::types::release::Release;
-
-/// The cluster version from which routines can be created.
-pub const SINCE: Version = Version::GATEWAY_LEASES;
 
 /// Added to an allocated OID to give that of a routine. Built-in functions have lower ones.
 pub const FIRST_OID: Oid = 1 << 27;

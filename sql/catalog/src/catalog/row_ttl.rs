@@ -1,12 +1,7 @@
 //! Row TTL: the storage parameters that say when a table's rows expire, and how they are deleted. Their names are CockroachDB's.
 
-use meridian_storage::Version;
-
 use super::descriptor::RelationDescriptor;
 use crate::functions::quote_literal;
-
-/// The cluster version from which tables may have these parameters.
-pub const SINCE: Version = Version::SPILLED_WRITES;
 
 /// `on`. Resetting it removes all others.
 pub const ENABLED: &str = "ttl";

@@ -9,15 +9,13 @@
 //! The storage parameter [`PARAMETER`] holds the number of shards. It cannot change while the index has its entries.
 
 use bytes::Bytes;
-use meridian_storage::{Key, Version};
+use meridian_storage::Key;
 use meridian_txn::api::span_config::borders::border_key;
 
 use super::colocation::hash_bytes;
 use super::descriptor::{IndexDescriptor, TableDescriptor};
 use super::keys::index_prefix;
 
-/// The cluster version from which an index can be sharded.
-pub const SINCE: Version = Version::LARGE_CLUSTERS;
 /// The storage parameter with the number of shards. The manual calls them buckets, as CockroachDB does.
 pub const PARAMETER: &str = "bucket_count";
 /// The most shards of an index.

@@ -223,7 +223,7 @@ impl CatalogSnapshot {
         }
         let others = uses.iter().filter(|one| !self.stored.own.contains(*one));
         let known = others.filter_map(|one| match one {
-            // Only transactions before cluster version 8 ask, and that version has no routines and no operators of users.
+            // The callers ask about tables and their placement, which depend on none of these.
             Use::Object(Kind::Statistics | Kind::UserObjects, _) | Use::NoSuchName(Kind::Routines, ..) => None,
             Use::Object(kind, oid) => Some(Known { key: descriptor_key(*kind, *oid), value: self.fingerprint(one) }),
             Use::NoSuchName(kind, within, name) => Some(Known { key: name_key(*kind, *within, name), value: None }),

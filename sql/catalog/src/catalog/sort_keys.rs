@@ -13,7 +13,6 @@
 //! The locales are fixed when the entries are built, together with the version of the sort keys. A node with another version would
 //! compute other keys for the same text, so it refuses the index. The primary index never has sort keys: REINDEX could not rebuild it.
 
-use meridian_storage::Version;
 use serde::{Deserialize, Serialize};
 
 use super::descriptor::IndexDescriptor;
@@ -23,11 +22,6 @@ use crate::functions::sort_key::VERSION;
 use crate::types::{DataType, Datum};
 use crate::value;
 
-/// The cluster version from which an index can have sort keys.
-pub const SINCE: Version = Version::GATEWAY_LEASES;
-
-/// The cluster version from which an index can have folded keys.
-pub const FOLDED_SINCE: Version = Version::SPILLED_WRITES;
 /// Stands before the locale of a folded key in [`SortKeys::locales`]. So that locale differs from the deterministic one.
 pub const FOLDED: char = '=';
 

@@ -10,7 +10,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
-use std::time::Duration;
 
 use bytes::Bytes;
 use meridian_storage::grown::{self, Writer};
@@ -70,10 +69,8 @@ impl TableStatistics {
     /// What is stored of the columns.
     fn stored_columns(&self, active: Version) -> Result<Bytes> {
         let mut writer = Writer::new(&self.columns, active).map_err(|e| SqlError::internal(format!("encoding for the catalog: {e}")))?;
-        if active >= Version::NEGOTIATED {
-            let written = writer.field(Version::NEGOTIATED, DETAIL, &self.detail.to_vec());
-            written.map_err(|early| SqlError::internal(early.to_string()))?;
-        }
+        let written = writer.field(Version::OLDEST, DETAIL, &self.detail.to_vec());
+        written.map_err(|early| SqlError::internal(early.to_string()))?;
         Ok(writer.finish().into())
     }
 
@@ -91,7 +88,7 @@ impl TableStatistics {
 #[derive(Clone, Copy, Debug, Default, serde::Serialize, serde::Deserialize)]
 struct Changed {
     rows: u64,
-    /// Somebody looks at it, and until when others wait for him: microseconds since 2000-01-01 UTC.
+    /// The end of a claim, before cluster version 10. It is only stored.
     taken_until: i64,
 }
 
@@ -100,36 +97,18 @@ async fn read_changed(txn: &mut Txn, table: Oid) -> Result<Changed> {
 }
 
 impl CatalogStore {
-    /// Adds rows that this gateway has written to a table. Answers whether that is `enough`, and nobody else has taken the table on: the caller has then, for `taken_for` at most.
-    pub async fn take_on(
-        &self,
-        table: Oid,
-        rows: u64,
-        now: i64,
-        taken_for: Duration,
-        enough: impl Fn(u64) -> bool + Copy + Send + Sync + 'static,
-    ) -> Result<bool> {
+    /// Adds rows that this gateway has written to a table. Answers whether that is `enough`. The count then starts again, and the caller analyzes the table.
+    pub async fn take_on(&self, table: Oid, rows: u64, enough: impl Fn(u64) -> bool + Copy + Send + Sync + 'static) -> Result<bool> {
         self.internal(move |txn| {
             Box::pin(async move {
                 let mut changed = read_changed(txn, table).await?;
                 changed.rows = changed.rows.saturating_add(rows);
-                let taken = changed.taken_until < now && enough(changed.rows);
+                let taken = enough(changed.rows);
                 if taken {
-                    changed = Changed { rows: 0, taken_until: now + taken_for.as_micros() as i64 };
+                    changed = Changed::default();
                 }
                 txn.put(changes_key(table), encode(&changed)?, Expect::AsRead)?;
                 Ok(taken)
-            })
-        })
-        .await
-    }
-
-    /// The caller is through with a table that he had taken on.
-    pub async fn give_up(&self, table: Oid) -> Result<()> {
-        self.internal(move |txn| {
-            Box::pin(async move {
-                let changed = Changed { taken_until: 0, ..read_changed(txn, table).await? };
-                Ok(txn.put(changes_key(table), encode(&changed)?, Expect::AsRead)?)
             })
         })
         .await
@@ -141,11 +120,7 @@ impl CatalogStore {
     /// depends on it.
     pub async fn set_statistics(&self, found: &[TableStatistics]) -> Result<()> {
         let active = self.kv.version().get();
-        let mut tables = found.to_vec();
-        if active < Version::NEGOTIATED {
-            // Nodes of before write statistics without it: all gateways are to plan alike.
-            tables.iter_mut().for_each(|table| table.detail = Bytes::new());
-        }
+        let tables = found.to_vec();
         let learned = tables.clone();
         let version = self
             .internal(move |txn| {

@@ -25,11 +25,10 @@
 //! **Consistency.** Locks keep schema changes and writers apart ([`super::object_locks`]). The argument is in `docs/decisions/0008-catalog.md`.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
-use meridian_storage::{Key, Span, Version};
+use meridian_storage::{Key, Span};
 use meridian_txn::api::{Columns, Expect, Fingerprint, Get, Got, Known, KvError, LockWait, TxnOptions};
 use meridian_txn::{Kv, Txn};
 use parking_lot::{Mutex, RwLock};
@@ -161,7 +160,7 @@ pub fn stored_table_spans(bytes: &[u8]) -> Option<(String, Vec<Span>)> {
 }
 
 /// Name and storage id of the table that this stored descriptor describes, if it is one.
-pub fn stored_table(bytes: &[u8]) -> Option<(String, Oid)> {
+pub(crate) fn stored_table(bytes: &[u8]) -> Option<(String, Oid)> {
     match Descriptor::from_stored(bytes).ok()? {
         Descriptor::Relation(relation) => match relation.kind {
             RelationKind::Table(table) => Some((relation.name, table.storage_id)),
@@ -205,8 +204,6 @@ pub struct CatalogStore {
     oids: Mutex<(Oid, Oid)>,
     /// Where temporary tables of this gateway have their rows from.
     pub(super) home: Home,
-    /// The version had to be asked for elsewhere when it was last looked at.
-    pub(super) elsewhere: AtomicBool,
     /// Rows that this gateway has added to each table since its last ANALYZE.
     pub(super) added_rows: Mutex<std::collections::BTreeMap<Oid, i64>>,
 }
@@ -216,13 +213,8 @@ impl CatalogStore {
     pub fn new(kv: Arc<Kv>) -> Self {
         let home = Home::new(&*kv);
         kv.watch(VERSION_KEY.clone());
-        let (cache, following, elsewhere, added_rows) = Default::default();
-        CatalogStore { kv, cache, following, oids: Mutex::new((0, 0)), home, elsewhere, added_rows }
-    }
-
-    /// Whether this gateway has to ask another node for the catalog's version.
-    pub fn is_elsewhere(&self) -> bool {
-        self.elsewhere.load(Ordering::Relaxed)
+        let (cache, following, added_rows) = Default::default();
+        CatalogStore { kv, cache, following, oids: Mutex::new((0, 0)), home, added_rows }
     }
 
     /// The store below.
@@ -233,24 +225,18 @@ impl CatalogStore {
     /// Writes the objects that every cluster begins with, if they are not there. Safe to run on every node at every start.
     pub async fn bootstrap(&self) -> Result<()> {
         let version = self.kv.version().get();
-        let names_kept = version >= Version::NEGOTIATED;
         self.internal(|txn| {
             Box::pin(async move {
                 if read(txn, VERSION_KEY.clone()).await?.is_some() {
                     return Ok(());
                 }
-                let templates = super::templates::descriptors(|_| version >= super::templates::SINCE);
-                for descriptor in initial_descriptors(names_kept).into_iter().chain(templates) {
+                let templates = super::templates::descriptors(|_| true);
+                for descriptor in initial_descriptors().into_iter().chain(templates) {
                     txn.put(descriptor.key(), descriptor.to_stored(version)?, Expect::AsRead)?;
                 }
                 txn.put(catalog_key(b"o"), encode(&FIRST_USER_OID)?, Expect::AsRead)?;
                 txn.put(VERSION_KEY.clone(), encode(&1_u64)?, Expect::AsRead)?;
-                for mut descriptor in initial_descriptors(names_kept) {
-                    let Descriptor::Database(database) = &mut descriptor else { continue };
-                    database.has_simple_citext_folding = version >= Version::GATEWAY_LEASES;
-                    txn.put(descriptor.key(), descriptor.to_stored(version)?, Expect::AsRead)?;
-                }
-                txn.put(LOG_KEY.clone(), encode(&ChangeLog::empty(names_kept))?, Expect::AsRead)?;
+                txn.put(LOG_KEY.clone(), encode(&ChangeLog::empty(true))?, Expect::AsRead)?;
                 Ok(())
             })
         })
@@ -378,14 +364,20 @@ pub(super) async fn read(txn: &mut Txn, key: Key) -> Result<Option<Bytes>> {
     }
 }
 
-/// What there is at first. `rights`: every node knows privileges, so that these objects begin with PostgreSQL's defaults.
-fn initial_descriptors(rights: bool) -> Vec<Descriptor> {
+/// The databases, schemas and role of a new cluster.
+fn initial_descriptors() -> Vec<Descriptor> {
     let database = |id, name: &str| {
-        let grants = if rights { Grants::Standard } else { Grants::Everybody };
-        Descriptor::Database(DatabaseDescriptor { id, name: name.into(), owner: ROOT_ROLE_OID, grants, ..DatabaseDescriptor::default() })
+        Descriptor::Database(DatabaseDescriptor {
+            id,
+            name: name.into(),
+            owner: ROOT_ROLE_OID,
+            grants: Grants::Standard,
+            has_simple_citext_folding: true,
+            ..DatabaseDescriptor::default()
+        })
     };
     let schema = |id, database, name: &str, comment: &str| {
-        let (owner, grants) = if rights { public_schema_access() } else { (ROOT_ROLE_OID, Grants::Everybody) };
+        let (owner, grants) = public_schema_access();
         Descriptor::Schema(SchemaDescriptor { id, database, name: name.into(), owner, comment: Some(comment.into()), grants })
     };
     vec![
@@ -521,7 +513,7 @@ impl CatalogSnapshot {
     }
 
     /// Removes a relation and its names.
-    pub fn remove_relation(&mut self, oid: Oid) {
+    pub(crate) fn remove_relation(&mut self, oid: Oid) {
         if let Some(relation) = self.relations.remove(&oid) {
             relation_names(&relation).for_each(|name| self.by_name.remove(relation.schema, name, oid));
             for index in index_oids(&relation) {

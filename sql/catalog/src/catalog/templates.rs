@@ -3,7 +3,6 @@
 //! Tools connect to `template1` to create databases and roles. CREATE DATABASE copies nothing, so both templates must stay empty: then a
 //! new database is what a copy of them would be. `template0` refuses connections.
 
-use meridian_storage::Version;
 use meridian_txn::Txn;
 use meridian_txn::api::TxnOptions;
 
@@ -13,8 +12,6 @@ use super::store::{CatalogChanges, CatalogStore, Descriptor, public_schema_acces
 use crate::error::Result;
 use crate::privileges::{AclItem, Grants, PUBLIC, Privileges};
 
-/// The cluster version from which they exist. Earlier nodes would treat them as ordinary databases.
-pub const SINCE: Version = Version::GATEWAY_LEASES;
 /// `template0`
 pub const TEMPLATE0_OID: Oid = 4;
 /// `template1`

@@ -43,7 +43,7 @@ impl Home {
     }
 
     /// A restore that outlives its node. No node has the id 0, and no other restore has this first OID.
-    pub fn of_restore(first_oid: Oid) -> Self {
+    pub(crate) fn of_restore(first_oid: Oid) -> Self {
         Home { node: 0, life: first_oid.into() }
     }
 
@@ -320,7 +320,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn one_session_sees_them_and_the_catalog_stays() {
         let physical = Arc::new(SimulatedClock::new(tokio::time::Instant::now(), 1_750_000_000_000_000_000));
-        let kv: Arc<Kv> = solo::start(Arc::new(MemoryEngine::new()), Clock::new(physical).unwrap(), &Entropy::seeded(7), TaskGroup::new());
+        let kv = solo::start(Arc::new(MemoryEngine::new()), Clock::new(physical).unwrap(), &Entropy::seeded(7), TaskGroup::new());
         let store = CatalogStore::new(kv.clone());
         store.bootstrap().await.unwrap();
         let mut txn = kv.begin(TxnOptions::default());

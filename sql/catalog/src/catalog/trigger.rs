@@ -7,16 +7,12 @@ use crate::grammar::walk;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use meridian_storage::Version;
 use serde::{Deserialize, Serialize};
 use sqlparser::ast::{self, Spanned};
 use sqlparser::tokenizer::Span;
 
 use super::descriptor::{ColumnDescriptor, Deferrable, IndexDescriptor, Oid, RelationDescriptor, RelationKind, TableDescriptor};
 pub use crate::front::statement::{TriggerEvent, TriggerFiring, TriggerTiming};
-
-/// The cluster version from which on relations can have triggers.
-pub const TRIGGERS: Version = Version::GATEWAY_LEASES;
 
 /// The triggers of a relation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,16 +6,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use meridian_storage::Version;
 use serde::{Deserialize, Serialize};
 
 use super::descriptor::Oid;
 use super::objects::{Described, Kind};
 use super::snapshot::CatalogSnapshot;
 use crate::types::{CastContext, DataType};
-
-/// The cluster version from which these objects can be created.
-pub const SINCE: Version = Version::GATEWAY_LEASES;
 
 /// The objects of one database.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

@@ -7,13 +7,9 @@
 //! **(XM1)** Every row version that is committed after the mark has an ID in it, so two committed versions of a row never show the same `xmin`. A
 //! mark is valid for one storage only. A rewrite copies rows without their IDs, and the next use marks the table again with a newer ID.
 
-use meridian_storage::Version;
 use serde::{Deserialize, Serialize};
 
 use super::descriptor::{Oid, RelationDescriptor};
-
-/// The cluster version from which there are transaction IDs, `xmin` and `ctid`.
-pub const SINCE: Version = Version::GATEWAY_LEASES;
 
 /// The column id under which a stored row has the low 32 bits of its writer's transaction ID. No descriptor lists this column.
 pub const XMIN_COLUMN: u32 = u32::MAX - 1;

@@ -4,7 +4,7 @@ use super::DdlRun;
 use super::constraint::undefined_column;
 use super::storage::check_column_options;
 use crate::analyze_options::distinct_option;
-use crate::catalog::advice::{OPTIONS_SINCE, ReplicaIdentity};
+use crate::catalog::advice::ReplicaIdentity;
 use crate::catalog::descriptor::*;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{Advice, Identifying, Kept};
@@ -61,11 +61,10 @@ impl DdlRun<'_> {
             Kept::ResetOptions(names) => (&[][..], &names[..]),
             _ => return Ok(()),
         };
-        let is_stored = self.catalog().forms.allows(OPTIONS_SINCE);
         self.change_column(id, name, |column| {
             check_column_options(added)?;
             column.options.retain(|(name, _)| !removed.contains(name) && added.iter().all(|(other, _)| other != name));
-            column.options.extend(added.iter().filter(|_| is_stored).cloned());
+            column.options.extend(added.iter().cloned());
             Ok(())
         })?;
         // ANALYZE reads a partition as a part of its table.

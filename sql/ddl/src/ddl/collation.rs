@@ -30,7 +30,7 @@ fn unknown(name: &ast::ObjectName) -> SqlError {
 
 fn nondeterministic_key() -> SqlError {
     SqlError::unsupported("this key over texts whose collation is nondeterministic")
-        .hint("Keys can have one if their text or varchar columns are declared with it, and no upgrade of the cluster is in progress.")
+        .hint("Keys can have one if their text or varchar columns are declared with it.")
 }
 
 impl DdlRun<'_> {

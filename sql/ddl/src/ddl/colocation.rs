@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use super::DdlRun;
 use super::constraint::undefined_column;
 use super::names::quote;
-use crate::catalog::colocation::{Buckets, COLUMN_OPTION, COUNT_DEFAULT, COUNT_OPTION, SINCE, is_hidden, supports};
+use crate::catalog::colocation::{Buckets, COLUMN_OPTION, COUNT_DEFAULT, COUNT_OPTION, is_hidden, supports};
 use crate::catalog::descriptor::*;
 use crate::catalog::locality::TableLocality;
 use crate::catalog::sharding::Shards;
@@ -102,9 +102,6 @@ impl DdlRun<'_> {
             let message = format!("parameter \"{COUNT_OPTION}\" needs parameter \"{COLUMN_OPTION}\"");
             return parameter(relation, COUNT_OPTION).map_or(Ok(()), |_| Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message)));
         };
-        if !self.catalog().forms.allows(SINCE) {
-            return Err(SqlError::unsupported("co-location before the upgrade of the cluster is complete"));
-        }
         let Some(table) = relation.table().filter(|_| relation.partitioned.is_none()) else {
             return refuse(relation, "be partitioned, or be a partition");
         };

@@ -4,11 +4,9 @@ use sqlparser::ast;
 
 use super::advice::note;
 use super::constraint::undefined_column;
-use super::names::quote;
 use super::{DdlRun, MAX_COLUMNS};
 use crate::catalog::descriptor::*;
 use crate::catalog::names::columns_used;
-use crate::catalog::pinned;
 use crate::catalog::types::references;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{ColumnDefinition, ColumnProperty, SequenceOption};
@@ -115,16 +113,13 @@ impl DdlRun<'_> {
             }
             None => self.choose_name(schema, &table_name, &descriptor.name, "seq", &[]),
         };
-        let sequence = self.new_sequence(schema, name.clone(), ty, options, Some((relation_id, column))).await?;
+        let sequence = self.new_sequence(schema, name, ty, options, Some((relation_id, column))).await?;
         descriptor.owned_sequence = Some(sequence);
         let unlogged = options.iter().rev().find_map(|o| if let SequenceOption::Logged(logged) = o { Some(!logged) } else { None });
         if unlogged.unwrap_or(relation.unlogged) {
             self.set_unlogged(sequence, true)?;
         }
-        let constant = match pinned::is_active(self.catalog()) {
-            true => references::relation_constant(sequence),
-            false => super::sequence_text(&format!("{}.{}", quote(&self.schema_name(schema)), quote(&name))),
-        };
+        let constant = references::relation_constant(sequence);
         descriptor.default = Some(format!("nextval({constant})"));
         Ok(())
     }

@@ -9,7 +9,7 @@ use super::regions::beside_regions;
 use super::{DdlRun, Job, JobError, MAX_INDEX_COLUMNS, VALUES};
 use crate::catalog::descriptor::*;
 use crate::catalog::names::columns_used;
-use crate::catalog::options::{ForeignKeyOptions, SQL_OF_18};
+use crate::catalog::options::ForeignKeyOptions;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{ConstraintDefinition, ForeignClauses, ForeignDefinition, KeyDefinition, Rule};
 use crate::types::release::Release;
@@ -134,14 +134,11 @@ impl DdlRun<'_> {
         validated: bool,
     ) -> Result<()> {
         self.add_check(relation, constraint.name.clone(), expr, validated).await?;
-        if let (Rule::UnenforcedCheck(_), RelationKind::Table(table)) = (&constraint.rule, &mut relation.kind) {
-            if !self.catalog().forms.allows(SQL_OF_18) {
-                return Err(SqlError::unsupported(format!("NOT ENFORCED before cluster version {SQL_OF_18}")));
-            }
-            if let Some(check) = table.checks.last_mut() {
-                check.validated = false;
-                relation.check_options.entry(check.oid).or_default().not_enforced = true;
-            }
+        if let (Rule::UnenforcedCheck(_), RelationKind::Table(table)) = (&constraint.rule, &mut relation.kind)
+            && let Some(check) = table.checks.last_mut()
+        {
+            check.validated = false;
+            relation.check_options.entry(check.oid).or_default().not_enforced = true;
         }
         Ok(())
     }

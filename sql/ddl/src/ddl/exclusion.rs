@@ -6,7 +6,6 @@ use super::regions::beside_regions;
 use super::{DdlRun, MAX_INDEX_COLUMNS};
 use crate::catalog::descriptor::*;
 use crate::catalog::operator_class::scalar_class;
-use crate::catalog::options::SQL_OF_18;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{ConstraintDefinition, ExclusionDefinition, IndexElement, IndexTarget};
 use crate::functions::{OperatorDef, resolve_operator};
@@ -105,7 +104,7 @@ impl DdlRun<'_> {
 
     /// `0A000` at release 15, which has no exclusion constraints on partitioned tables.
     pub(super) fn may_exclude_over_partitions(&self) -> Result<()> {
-        if Release::is_18() && self.catalog().forms.allows(SQL_OF_18) {
+        if Release::is_18() {
             return Ok(());
         }
         Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, "exclusion constraints are not supported on partitioned tables"))

@@ -7,7 +7,7 @@ use super::DdlRun;
 use super::names::display;
 use super::remove::dependents;
 use crate::catalog::descriptor::*;
-use crate::catalog::extension::{EXTENSIONS, available_since, must_be_created, required_by};
+use crate::catalog::extension::{EXTENSIONS, must_be_created, required_by};
 use crate::catalog::store::Descriptor;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{CreateExtension, DropObjects, ExtensionAction};
@@ -85,11 +85,6 @@ impl DdlRun<'_> {
     }
 
     fn check_prerequisites(&self, name: &str) -> Result<()> {
-        let since = available_since(name);
-        if !self.catalog().forms.allows(since) {
-            let error = SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, format!("extension \"{name}\" needs cluster version {since}"));
-            return Err(error.hint("Finish the upgrade of the cluster first."));
-        }
         let Some(missing) = required_by(name).filter(|required| !self.has_extension(required)) else { return Ok(()) };
         Err(SqlError::new(SqlState::UNDEFINED_OBJECT, format!("required extension \"{missing}\" is not installed"))
             .hint("Use CREATE EXTENSION ... CASCADE to install required extensions too."))

@@ -8,7 +8,7 @@ use sqlparser::ast;
 use super::DdlRun;
 use super::inherit::inherited_checks;
 use crate::catalog::descriptor::*;
-use crate::catalog::options::{CheckOptions, SQL_OF_18};
+use crate::catalog::options::CheckOptions;
 use crate::catalog::partition::{division, parts};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{ConstraintDefinition, Rule};
@@ -114,9 +114,9 @@ impl DdlRun<'_> {
         parents.filter(|parent| inherited_checks(parent).any(|check| check.name == name)).count()
     }
 
-    /// Records that a table has declared a check itself. Nodes of the previous release cannot store that.
+    /// Records that a table has declared a check itself.
     pub(super) fn declare_check(&self, relation: &mut RelationDescriptor, name: &str) {
-        if let Some(oid) = named(relation, name).map(|check| check.oid).filter(|_| self.catalog().forms.allows(SQL_OF_18)) {
+        if let Some(oid) = named(relation, name).map(|check| check.oid) {
             relation.check_options.entry(oid).or_default().declared = true;
         }
     }

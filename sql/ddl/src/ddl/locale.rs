@@ -1,7 +1,7 @@
 //! The locale and encoding options of CREATE DATABASE.
 
 use super::DdlRun;
-use crate::catalog::locale::{DEFAULT_COLLATE, DEFAULT_CTYPE, DatabaseLocale, SINCE, SystemLocale};
+use crate::catalog::locale::{DEFAULT_COLLATE, DEFAULT_CTYPE, DatabaseLocale, SystemLocale};
 use crate::encoding::Encoding;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::collation::{is_turkic, open};
@@ -11,7 +11,7 @@ pub(super) const OPTIONS: [&str; 5] = ["locale", "lc_collate", "lc_ctype", "loca
 
 impl DdlRun<'_> {
     /// The locale to store for a new database. `None` is the default one.
-    pub(super) fn database_locale(&mut self, options: &[(String, String)]) -> Result<Option<DatabaseLocale>> {
+    pub(super) fn database_locale(&self, options: &[(String, String)]) -> Result<Option<DatabaseLocale>> {
         let given = |name: &str| {
             let value = options.iter().find(|(option, _)| option == name).map(|(_, value)| value.as_str());
             value.filter(|value| !value.eq_ignore_ascii_case("default"))
@@ -23,25 +23,7 @@ impl DdlRun<'_> {
         if (locale.collate.as_str(), locale.ctype.as_str(), &locale.icu) == (DEFAULT_COLLATE, DEFAULT_CTYPE, &None) {
             return Ok(None);
         }
-        if !self.catalog().forms.allows(SINCE) {
-            return self.default_locale_instead_of(&locale).map(|()| None);
-        }
         Ok(Some(locale))
-    }
-
-    /// Nodes of the previous release know one locale only. They accept the other names of byte order for it.
-    fn default_locale_instead_of(&mut self, locale: &DatabaseLocale) -> Result<()> {
-        if locale.order().is_some() || matches!(SystemLocale::named(&locale.ctype), Some(SystemLocale::Language(_))) {
-            return Err(SqlError::unsupported("a database with the locale of a language")
-                .detail(format!("A database can have one from cluster version {SINCE} on."))
-                .hint("Finish the upgrade."));
-        }
-        if locale.has_ascii_letters() {
-            let message = format!("the database gets LC_CTYPE \"{DEFAULT_CTYPE}\" instead of \"{}\"", locale.ctype);
-            let detail = format!("A database can have a locale of its own from cluster version {SINCE} on.");
-            self.notices.push(("WARNING", SqlError::new(SqlState::of("01000"), message).detail(detail)));
-        }
-        Ok(())
     }
 }
 

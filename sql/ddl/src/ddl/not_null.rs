@@ -7,7 +7,6 @@ use super::DdlRun;
 use super::constraint::{constraint_names, undefined_column};
 use crate::catalog::descriptor::*;
 use crate::catalog::not_null::{NotNull, NotNullOptions, not_nulls};
-use crate::catalog::options::SQL_OF_18;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{AlterAction, ColumnChange, ConstraintDefinition, Rule};
 use crate::rights::check::columns;
@@ -57,7 +56,7 @@ pub(super) fn must_have_not_null(parent: &ColumnDescriptor, own: &ColumnDescript
 impl DdlRun<'_> {
     /// Whether derived names and the origin of constraints are stored, where a statement would change them.
     pub(super) fn tracks_not_nulls(&self) -> bool {
-        Release::is_18() && self.catalog().forms.allows(SQL_OF_18)
+        Release::is_18()
     }
 
     fn not_null_on<'r>(&self, relation: &'r RelationDescriptor, column: &str) -> Option<NotNull<'r>> {
@@ -83,9 +82,6 @@ impl DdlRun<'_> {
     pub(super) fn declare_not_null(&self, relation: &mut RelationDescriptor, constraint: &ConstraintDefinition) -> Result<()> {
         let Rule::NotNull { column: name, is_table_constraint } = &constraint.rule else { return Ok(()) };
         let is_strict = Release::is_18() || *is_table_constraint || constraint.no_inherit;
-        if !self.catalog().forms.allows(SQL_OF_18) && !is_table_constraint && !constraint.no_inherit {
-            return Ok(());
-        }
         if let Some(given) = constraint.name.as_ref().filter(|_| is_strict) {
             self.name_must_be_free(relation, given, name)?;
         }

@@ -1,6 +1,5 @@
 //! Schemas, databases and comments.
 
-use meridian_storage::Version;
 use sqlparser::ast;
 
 use super::DdlRun;
@@ -132,17 +131,14 @@ impl DdlRun<'_> {
             Some(oids) => oids,
             None => (self.store.allocate_oid().await?, self.store.allocate_oid().await?),
         };
-        // Some node may know no privileges yet.
-        let rights = self.catalog().forms.allows(Version::NEGOTIATED);
-        let grants = if rights { Grants::Standard } else { Grants::Everybody };
-        let (public_owner, public_grants) = if rights { public_schema_access() } else { (owner, Grants::Everybody) };
+        let (public_owner, public_grants) = public_schema_access();
         self.changes.put(Descriptor::Database(DatabaseDescriptor {
             id,
             name: name.to_owned(),
             owner,
             comment: None,
-            grants,
-            has_simple_citext_folding: self.catalog().forms.allows(Version::GATEWAY_LEASES),
+            grants: Grants::Standard,
+            has_simple_citext_folding: true,
             is_unmarked_template: template.is_some(),
             connection_limit,
             locale,

@@ -8,7 +8,7 @@ use super::rename::with_column_renamed;
 use super::{DdlRun, QueryShape};
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
 use crate::catalog::pinned::user_objects::PINNED_BODY;
-use crate::catalog::row_ttl::{self, COLUMN, ENABLED, EXPIRE_AFTER, EXPRESSION, RowTtl, SCHEDULE, SINCE, is_parameter, parameter};
+use crate::catalog::row_ttl::{self, COLUMN, ENABLED, EXPIRE_AFTER, EXPRESSION, RowTtl, SCHEDULE, is_parameter, parameter};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{Ddl, Statement};
@@ -50,9 +50,6 @@ impl DdlRun<'_> {
     }
 
     fn check_ttl_table(&self, relation: &RelationDescriptor) -> Result<()> {
-        if !self.catalog().forms.allows(SINCE) {
-            return Err(SqlError::unsupported("row TTL before the upgrade of the cluster is complete"));
-        }
         let is_plain = relation.materialized.is_none() && relation.partition.is_none() && !self.is_temporary(relation);
         if !is_plain || relation.table().is_none() {
             return Err(SqlError::unsupported("row TTL for a partition, a temporary table or a materialized view"));
@@ -112,9 +109,6 @@ impl DdlRun<'_> {
             (None, Some(_)) => relation.options.retain(|(name, _)| name != ttl_expression::OPTION),
             (Some(text), None) => {
                 let pinned = self.pin_expiration(&relation, text).map_err(|error| explain(EXPRESSION, text, error))?;
-                if !self.catalog().forms.allows(ttl_expression::SINCE) {
-                    return Ok(());
-                }
                 relation.options.push((ttl_expression::OPTION.to_owned(), pinned));
             }
         }
@@ -122,10 +116,10 @@ impl DdlRun<'_> {
         Ok(())
     }
 
-    /// Binds a user's text. Names are looked up in the table's schema first, and only there while the job will bind them again.
+    /// Binds a user's text. Names are looked up in the table's schema first.
     fn pin_expiration(&self, relation: &RelationDescriptor, text: &str) -> Result<String> {
-        let further = self.search_path.iter().filter(|_| self.catalog().forms.allows(ttl_expression::SINCE));
-        let path: Vec<String> = ["pg_catalog".to_owned(), self.schema_name(relation.schema)].into_iter().chain(further.cloned()).collect();
+        let path: Vec<String> =
+            ["pg_catalog".to_owned(), self.schema_name(relation.schema)].into_iter().chain(self.search_path.iter().cloned()).collect();
         let (analyzer, (_, expr)) = (self.analyzer.within(&path), parse_expression(text)?);
         // As a user's query, it may name only what that user may name.
         let queries = parse_in_routine(&format!("SELECT ({text}\n) FROM {}", self.qualified(relation)))?;

@@ -6,7 +6,7 @@ use super::DdlRun;
 use super::names::quote;
 use crate::catalog::colocation::COLUMN_OPTION;
 use crate::catalog::descriptor::*;
-use crate::catalog::sharding::{PARAMETER, SINCE, Shards};
+use crate::catalog::sharding::{PARAMETER, Shards};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError, SqlState};
 
@@ -29,9 +29,6 @@ impl DdlRun<'_> {
     pub(super) fn check_sharded(&self, relation: &RelationDescriptor) -> Result<()> {
         let Some(table) = relation.table() else { return Ok(()) };
         for index in table.all_indexes().filter(|index| Shards::of(index).is_some()) {
-            if !self.catalog().forms.allows(SINCE) {
-                return Err(SqlError::unsupported("a hash-sharded index before the upgrade of the cluster is complete"));
-            }
             let is_colocated = || relation.options.iter().any(|(name, _)| name == COLUMN_OPTION);
             if relation.divided().is_some() || relation.partition.is_some() {
                 return Err(refusal(&index.name, DIVIDED));

@@ -9,16 +9,13 @@ use super::DdlRun;
 use crate::catalog::collation;
 use crate::catalog::descriptor::*;
 use crate::catalog::snapshot::CatalogSnapshot;
-use crate::catalog::sort_keys::{FOLDED, FOLDED_SINCE, SINCE, SortKeys, is_supported};
+use crate::catalog::sort_keys::{FOLDED, SortKeys, is_supported};
 use crate::functions::sort_key::VERSION;
 use crate::types::DataType;
 
 impl DdlRun<'_> {
     /// Records the locales and this node's version in the indexes that have no entries in `before`.
     pub(super) fn pin_sort_keys(&mut self, before: &CatalogSnapshot) {
-        if !self.catalog().forms.allows(SINCE) {
-            return;
-        }
         let changed: BTreeSet<Oid> = self.changes.changed_relations().map(|relation| relation.id).collect();
         for id in changed {
             // The entries of a partition are in the indexes of its table.
@@ -55,7 +52,7 @@ impl DdlRun<'_> {
                 (None, Some(text)) if column.index_expression => self.analyzer.collation_effect(self.catalog(), table, text).ok()?.order,
                 _ => named(column.collation.as_deref().unwrap_or(if column.ty.stored() == DataType::NAME { "C" } else { "default" })),
             };
-            let order = order.filter(|order| order.deterministic || self.catalog().forms.allows(FOLDED_SINCE))?;
+            let order = order?;
             Some(if order.deterministic { order.locale } else { format!("{FOLDED}{}", order.locale) })
         };
         let locales: Vec<Option<String>> = (0..).zip(index.declared()).map(locale).collect();

@@ -5,14 +5,14 @@ use crate::catalog::descriptor::{DatabaseDescriptor, Oid};
 use crate::catalog::objects::Kind;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::store::Descriptor;
-use crate::catalog::templates::{SINCE, TEMPLATE0_OID, TEMPLATE1_OID, is_template};
+use crate::catalog::templates::{TEMPLATE0_OID, TEMPLATE1_OID, is_template};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::Ddl;
 
 impl DdlRun<'_> {
     /// Checks `TEMPLATE name` of CREATE DATABASE.
     pub(super) fn must_be_empty_template(&self, name: &str) -> Result<()> {
-        // Before cluster version 8 these names have no databases.
+        // In an upgraded cluster these names have no databases until the migration adds them.
         if ["template0", "template1", "default"].iter().any(|known| name.eq_ignore_ascii_case(known)) {
             return Ok(());
         }
@@ -25,7 +25,7 @@ impl DdlRun<'_> {
 
     /// Whether the template with this OID has been dropped.
     pub(super) fn is_dropped_template(&self, database: Oid) -> bool {
-        self.catalog().forms.allows(SINCE) && !self.catalog().databases.contains_key(&database)
+        !self.catalog().databases.contains_key(&database)
     }
 
     /// The options of CREATE DATABASE, with the locale of its template where they name none.

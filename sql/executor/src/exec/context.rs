@@ -232,8 +232,6 @@ pub struct ExecState {
     pub only_reads: bool,
     /// READ COMMITTED: the statement reads tables at several places, all of which must see the same rows.
     pub several_reads: bool,
-    /// Nothing that it loads is read again in its transaction.
-    pub unread: bool,
     /// Rows inserted, updated or deleted by the statement proper.
     pub affected: u64,
     /// Rows in hand for which expressions will be computed after the one at hand: each may want a number of a sequence.
@@ -439,7 +437,7 @@ impl ExecContext<'_> {
     }
 
     /// The first rows of each scan, as many as its limit says. A page may end before them, among rows that are dead.
-    pub async fn scan_firsts(&mut self, scans: Vec<Scan>) -> Result<Vec<Page>> {
+    pub(crate) async fn scan_firsts(&mut self, scans: Vec<Scan>) -> Result<Vec<Page>> {
         let mut pages = self.scan_many(scans.clone()).await?;
         for (scan, page) in scans.iter().zip(&mut pages) {
             while (page.rows.len() as u64) < scan.limit_rows
@@ -478,7 +476,7 @@ pub fn table_of(relation: &RelationDescriptor) -> Result<&TableDescriptor> {
 }
 
 /// A KV error as SQL reports it; a user error of a scan program becomes itself again.
-pub fn kv_error(error: KvError) -> SqlError {
+pub(crate) fn kv_error(error: KvError) -> SqlError {
     match error {
         KvError::Program(program) => super::program::decode_error(&program),
         other => other.into(),

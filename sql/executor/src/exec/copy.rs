@@ -21,7 +21,7 @@ use super::dml::writer::{Pack, PackWriter, TableWriter, UniqueKeys};
 use super::ingest::{HeldRows, SortedLoad, storage_prefix};
 use super::large_values::with_values;
 use super::{fk, value};
-use crate::catalog::descriptor::{ForeignKeyDescriptor, OnCommit, RelationDescriptor};
+use crate::catalog::descriptor::RelationDescriptor;
 use crate::catalog::keys::index_prefix;
 use crate::catalog::large_values;
 use crate::error::{Result, SqlError};
@@ -30,7 +30,7 @@ use crate::plan::node::RowChecks;
 use crate::types::Datum;
 
 /// Rows of a batch, until it is known that there are many.
-pub const BULK_ROWS: usize = thresholds::BULK_LOAD_ROWS.usual();
+pub(crate) const BULK_ROWS: usize = thresholds::BULK_LOAD_ROWS.usual();
 /// Bytes of a batch in memory, about.
 const BATCH_BYTES: usize = 4 << 20;
 /// Bytes of entries that are laid in one request at most, and after which a batch that is laid goes out.
@@ -58,8 +58,6 @@ pub struct BulkWriter {
     packs: Vec<PackWriter>,
     bytes: usize,
     written: u64,
-    /// Laid rows must stay visible to the transaction.
-    keep: bool,
     laying: bool,
     /// Primary entries of the last batches.
     recent: VecDeque<(Vec<Line>, Pack)>,
@@ -68,16 +66,10 @@ pub struct BulkWriter {
 }
 
 impl BulkWriter {
-    /// For a table. `alone`: the transaction does nothing else that could read the rows.
-    pub fn new(relation: &Arc<RelationDescriptor>, checks: Arc<RowChecks>, alone: bool) -> Result<Self> {
+    /// For a table.
+    pub fn new(relation: &Arc<RelationDescriptor>, checks: Arc<RowChecks>) -> Result<Self> {
         let writer = TableWriter::new(relation)?;
         let table = table_of(relation)?;
-        // Checks at the end may read the rows again, those of keys to other tables only if they are put off or have to name a partition.
-        // Where rows name their region, each is looked for in the others.
-        let checked = table.indexes.iter().any(|i| i.deferrable.is_some() || i.exclusion.is_some());
-        let reads = |key: &ForeignKeyDescriptor| key.referenced_table == relation.id || key.deferrable || relation.partitioned.is_some();
-        let emptied = relation.on_commit == OnCommit::DeleteRows;
-        let keep = !alone || emptied || checked || relation.by_row().is_some() || table.foreign_keys.iter().any(reads);
         let mut spans: Vec<Span> = writer.layouts.iter().map(|l| Span::prefix(l.common_prefix().to_vec())).collect();
         if !writer.large_columns.is_empty() {
             let own = Span::prefix(index_prefix(table.storage_id, large_values::INDEX));
@@ -95,7 +87,6 @@ impl BulkWriter {
             packs,
             bytes: 0,
             written: 0,
-            keep,
             laying: false,
             recent,
             held: None,
@@ -242,7 +233,7 @@ impl BulkWriter {
         if self.recent.len() > RECENT_BATCHES {
             self.recent.pop_front();
         }
-        for (at, pack) in packs.into_iter().enumerate() {
+        for pack in packs {
             let mut entries: Vec<(Bytes, Bytes)> = pack.entries().collect();
             if !entries.is_sorted_by(|a, b| a.0 < b.0) {
                 entries.sort_by(|a, b| a.0.cmp(&b.0));
@@ -251,7 +242,7 @@ impl BulkWriter {
                 }
             }
             for portion in portions(entries) {
-                if let Err(error) = cx.cancel.run(cx.txn.lay(&self.spans[at], portion, self.keep)).await? {
+                if let Err(error) = cx.cancel.run(cx.txn.lay(portion)).await? {
                     return Err(self.failed(error, cx));
                 }
             }

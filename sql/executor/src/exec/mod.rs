@@ -252,11 +252,6 @@ impl Execution {
         &mut self.operators.get_or_insert_with(|| Operators::open(&self.compiled, false)).state
     }
 
-    /// Declares that this transaction will not read what the statement loads.
-    pub fn leave_unread(&mut self) {
-        self.operator_state().unread = true;
-    }
-
     /// The state of a statement that can be a load. With [`ExecState::allow_storage_request`], [`Self::next`] returns an empty batch when it asks.
     pub fn load_state(&mut self) -> Option<&mut ExecState> {
         self.operators.as_mut().filter(|operators| matches!(operators.plan.node, Node::Insert(_))).map(|operators| &mut operators.state)
@@ -349,7 +344,7 @@ impl Operators {
 }
 
 /// The state for a node and its inputs.
-pub fn open_node(plan: &Plan, analyze: bool) -> Box<dyn Operator> {
+pub(crate) fn open_node(plan: &Plan, analyze: bool) -> Box<dyn Operator> {
     open_operator(plan, analyze, false)
 }
 

@@ -3,8 +3,8 @@
 //! ```text
 //!   sequence_key(oid) → postcard( last value, whether it has been given out )      absent: START, not yet given out
 //! ```
-//! The row is a counter of the store ([`Kv::count`]): its leaseholder gives numbers out from memory, and the row runs ahead of them. Until every node knows that request, a
-//! session takes CACHE values at once in a short transaction of its own. Both ways go on from the same row. `currval` and `lastval` are the session's.
+//! The row is a counter of the store ([`Kv::count`]): its leaseholder gives numbers out from memory, and the row runs ahead of them.
+//! `currval` and `lastval` are the session's.
 //!
 //! A statement that computes many rows takes numbers for all that it has in hand (`ExecState::rows_to_come`), and gives back what they did not want as soon as they
 //! are computed. So between two statements, two FETCHes or two pieces of a COPY a session holds no more than CACHE says: what is asked for later gets a later number.
@@ -15,8 +15,8 @@
 //! [`Kv::count`]: meridian_txn::Kv::count
 
 use bytes::Bytes;
+use meridian_storage::Key;
 use meridian_storage::mvcc::AttemptId;
-use meridian_storage::{Key, Version};
 use meridian_txn::api::{
     Columns, CountRule, CountState, Expect, Get, Got, Grant, KvError, LockStrength, LockWait, Locking, Numbers, SessionId, TxnOptions,
 };
@@ -74,7 +74,7 @@ struct Cached {
     numbers: Numbers,
     used: u64,
     /// What the store needs to know to take some back.
-    grant: Option<Grant>,
+    grant: Grant,
 }
 
 impl Cached {
@@ -258,7 +258,7 @@ fn sequence_of(relation: &RelationDescriptor) -> Result<&SequenceDescriptor> {
 }
 
 /// How a sequence counts.
-pub fn rule_of(sequence: &SequenceDescriptor) -> CountRule {
+pub(crate) fn rule_of(sequence: &SequenceDescriptor) -> CountRule {
     let SequenceDescriptor { start, increment, min, max, cycle, .. } = *sequence;
     CountRule { start, increment, min, max, cycle }
 }
@@ -335,25 +335,12 @@ async fn take(
     cx: &mut ExecContext<'_>,
 ) -> Result<Cached> {
     let cache = sequence.cache.max(1).unsigned_abs();
-    let (numbers, grant) = if cx.kv.version().allows(Version::NEGOTIATED) {
-        let rows = cx.state.rows_to_come.saturating_add(1).min(NUMBERS_MAX);
-        let wanted = rows.div_ceil(cache).saturating_mul(cache);
-        let counting = cx.kv.count(SessionId(cx.session.backend_pid), key, &rule, wanted);
-        let grant = cx.cancel.run(counting).await?.map_err(kv_error)?.ok_or_else(|| at_its_end(relation, sequence))?;
-        cx.txn.also_waited(grant.trips);
-        (grant.numbers, Some(grant))
-    } else {
-        let mut taken = None;
-        Box::pin(change(std::slice::from_ref(key), cx, &mut |stored| {
-            let state = stored[0].unwrap_or_else(|| CountState::fresh(&rule));
-            let numbers = rule.numbers(state, cache).ok_or_else(|| at_its_end(relation, sequence))?;
-            taken = Some(numbers);
-            Ok(vec![(key.clone(), rule.after(&numbers))])
-        }))
-        .await?;
-        (taken.ok_or_else(|| SqlError::internal("a sequence was advanced by nothing"))?, None)
-    };
-    Ok(Cached { version: relation.version, rule, cache, numbers, used: 0, grant })
+    let rows = cx.state.rows_to_come.saturating_add(1).min(NUMBERS_MAX);
+    let wanted = rows.div_ceil(cache).saturating_mul(cache);
+    let counting = cx.kv.count(SessionId(cx.session.backend_pid), key, &rule, wanted);
+    let grant = cx.cancel.run(counting).await?.map_err(kv_error)?.ok_or_else(|| at_its_end(relation, sequence))?;
+    cx.txn.also_waited(grant.trips);
+    Ok(Cached { version: relation.version, rule, cache, numbers: grant.numbers, used: 0, grant })
 }
 
 /// The rows in hand are computed: gives back what was taken for them and not used.
@@ -361,7 +348,7 @@ pub async fn give_back(cx: &mut ExecContext<'_>) {
     while let Some(oid) = cx.sequences.ahead.pop() {
         let Some(cached) = cx.sequences.cached.get_mut(&oid) else { continue };
         let (unused, grant) = (cached.trim(), cached.grant);
-        if let Some(grant) = grant.filter(|_| unused > 0)
+        if unused > 0
             && let Ok((key, _)) = cx.relation(oid).and_then(|relation| counter_of(&relation, cx))
         {
             // Given up with the statement: what does not return is a gap.

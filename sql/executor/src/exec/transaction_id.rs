@@ -4,7 +4,7 @@
 //! needs one: when it is asked for it, or writes a table that records `xmin` (`catalog::xmin`). A new attempt takes a new ID.
 
 use meridian_storage::row::{ColumnValue, RowReader, RowWriter};
-use meridian_txn::api::{CountRule, OPEN_IDS, RetryCause, SessionId};
+use meridian_txn::api::{CountRule, RetryCause, SessionId};
 use meridian_txn::{Kv, Txn};
 
 use super::context::{ExecContext, kv_error, table_of};
@@ -12,7 +12,7 @@ use super::scan::layout::IndexLayout;
 use super::sequence::Sequences;
 use crate::catalog::descriptor::Oid;
 use crate::catalog::keys::sequence_key;
-use crate::catalog::xmin::{SINCE, XMIN_COLUMN};
+use crate::catalog::xmin::XMIN_COLUMN;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::FunctionDef;
 use crate::plan::system_column::untracked_xmin;
@@ -33,26 +33,17 @@ pub fn assigned(sequences: &Sequences, txn: &Txn) -> Option<u64> {
 /// The ID of `txn`, which takes one if it has none. `sequences` are those of its session.
 ///
 /// # Errors
-/// `0A000` before cluster version 8.
-pub async fn assign(kv: &Kv, _: SessionId, txn: &mut Txn, sequences: &mut Sequences) -> Result<u64> {
+/// Those of the counter.
+pub async fn assign(txn: &mut Txn, sequences: &mut Sequences) -> Result<u64> {
     if let Some(id) = assigned(sequences, txn) {
         return Ok(id);
     }
-    require_ids(kv)?;
     loop {
         let id = txn.take_id(&sequence_key(COUNTER), &RULE).await.map_err(kv_error)?.ok_or_else(exhausted)?;
         if id as u32 >= FIRST_NORMAL_XID {
             sequences.transaction_id = Some((txn.attempt(), id));
             return Ok(id);
         }
-    }
-}
-
-fn require_ids(kv: &Kv) -> Result<()> {
-    if kv.version().allows(SINCE) {
-        Ok(())
-    } else {
-        Err(SqlError::unsupported(format!("a transaction ID before cluster version {}", SINCE.0)))
     }
 }
 
@@ -65,9 +56,6 @@ async fn current_snapshot(cx: &mut ExecContext<'_>) -> Result<Datum> {
     let taken_at = (cx.txn.attempt(), cx.txn.read_timestamp());
     if let Some((_, snapshot)) = cx.sequences.snapshot.as_ref().filter(|(at, _)| *at == taken_at) {
         return Ok(snapshot.clone());
-    }
-    if !cx.kv.version().allows(OPEN_IDS) {
-        return Err(SqlError::unsupported(format!("pg_current_snapshot() before cluster version {}", OPEN_IDS.0)));
     }
     let counter = sequence_key(COUNTER);
     let ids = cx.cancel.run(cx.txn.open_ids(&counter, &RULE)).await?.map_err(kv_error)?;
@@ -89,9 +77,8 @@ fn snapshot_of(mut open: Vec<u64>, mut xmax: u64, own: Option<u64>) -> Snapshot 
 /// The next ID of the counter. `txn` only waits for it.
 ///
 /// # Errors
-/// `0A000` before cluster version 8.
+/// Those of the counter.
 pub async fn draw(kv: &Kv, session: SessionId, txn: &mut Txn) -> Result<u64> {
-    require_ids(kv)?;
     loop {
         let grant = kv.count(session, &sequence_key(COUNTER), &RULE, 1).await.map_err(kv_error)?;
         let grant = grant.ok_or_else(exhausted)?;
@@ -118,7 +105,7 @@ pub async fn draw_many(kv: &Kv, count: usize) -> Result<Vec<u32>> {
 pub(super) async fn current(cx: &mut ExecContext<'_>) -> Result<u64> {
     match assigned(cx.sequences, cx.txn) {
         Some(id) => Ok(id),
-        None => Box::pin(cx.cancel.run(assign(&*cx.kv, SessionId(cx.session.backend_pid), cx.txn, cx.sequences))).await?,
+        None => Box::pin(cx.cancel.run(assign(cx.txn, cx.sequences))).await?,
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use meridian_clock::Rng;
 pub use meridian_sql_catalog::analyze_options::distinct_option;
-use meridian_storage::{Span, Version};
+use meridian_storage::Span;
 use meridian_txn::{Kv, Txn};
 
 use super::objects::Request;
@@ -143,7 +143,7 @@ impl Gatherer<'_> {
     /// The statistics of the table's statistics objects.
     async fn objects(&mut self, relation: &RelationDescriptor, table: &TableDescriptor, sample: &Sample) -> Result<Vec<ObjectStatistics>> {
         let mut found = Vec::new();
-        if self.confined || !self.kv.version().allows(Version::GATEWAY_LEASES) {
+        if self.confined {
             return Ok(found);
         }
         let (session, lookup) = (self.session.clone(), self.lookup.clone());

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use meridian_clock::Rng;
-use meridian_storage::{Key, Span, Version};
+use meridian_storage::{Key, Span};
 use meridian_txn::Kv;
 use rand::Rng as _;
 
@@ -86,7 +86,6 @@ impl Reader<'_> {
 
     /// Parts of the table that take about as much space each, and how many such parts each of them stands for.
     pub(super) async fn strata(&mut self, spans: &[Span]) -> Result<(Vec<Stratum>, f64)> {
-        let others_cut = self.kv.version().allows(Version::LARGE_CLUSTERS);
         let (mut chosen, mut ranges) = (vec![], 0u32);
         for span in spans {
             for range in self.kv.ranges(span.clone()).await.map_err(kv_error)? {
@@ -94,7 +93,7 @@ impl Reader<'_> {
                 let of = range.descriptor;
                 let part = Span { start: span.start.clone().max(of.span.start.clone()), end: span.end.clone().min(of.span.end.clone()) };
                 let is_here = of.replica_on(self.kv.node()).is_some();
-                if (is_here || others_cut) && !part.is_empty() {
+                if !part.is_empty() {
                     chosen.push(Stratum { span: part, is_here });
                 }
             }

@@ -68,13 +68,11 @@ pub struct Asking {
     /// In whose name what comes next is read: the owner of the view that is being bound.
     by: Option<Oid>,
     secured: bool,
-    /// An SQL/JSON function that the statement uses.
-    newer_syntax: Option<&'static str>,
 }
 
 impl Asking {
     /// Sets the role whose rights count from now on, and answers the one before.
-    pub fn in_name_of(&mut self, role: Option<Oid>) -> Option<Oid> {
+    pub(crate) fn in_name_of(&mut self, role: Option<Oid>) -> Option<Oid> {
         std::mem::replace(&mut self.by, role)
     }
 
@@ -209,19 +207,8 @@ impl Asking {
         self.functions.insert(function);
     }
 
-    /// A function is used that has a syntax of its own, which PostgreSQL 15 lacks.
-    pub fn uses_newer_syntax(&mut self, name: &'static str) {
-        self.newer_syntax = Some(name);
-    }
-
-    /// A called function that PostgreSQL 15 lacks, if there is one.
-    pub fn newer_function(&self) -> Option<&'static str> {
-        let oid = self.functions.iter().find(|oid| crate::functions::registry::is_newer_than_15(**oid));
-        self.newer_syntax.or_else(|| Some(function_by_oid(*oid?)?.name))
-    }
-
     /// The functions of an inlined body are called.
-    pub fn calls_of(&mut self, body: &Asking) {
+    pub(crate) fn calls_of(&mut self, body: &Asking) {
         self.functions.extend(&body.functions);
     }
 
@@ -282,7 +269,7 @@ pub struct OutputCollation {
 
 impl Asked {
     /// The columns that the statement reads in its own name, each by relation and number: not those that views read with their owner's rights.
-    pub fn own_reads(&self) -> Vec<(Oid, u32)> {
+    pub(crate) fn own_reads(&self) -> Vec<(Oid, u32)> {
         let mut found = BTreeSet::new();
         for wanted in self.wanted.iter().filter(|wanted| wanted.by.is_none()) {
             if let Object::Relation(relation) = wanted.object {

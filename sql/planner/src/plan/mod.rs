@@ -52,9 +52,9 @@ use meridian_txn::api::ObjectLock;
 use asked::Asked;
 
 use crate::catalog::descriptor::Oid;
+use crate::catalog::object_locks;
 use crate::catalog::snapshot::CatalogSnapshot;
 pub use crate::catalog::system::SystemTable;
-use crate::catalog::{object_locks, table_locks};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::{Parsed, Statement};
 use crate::functions::{CatalogLookup, SessionView};
@@ -86,7 +86,7 @@ pub struct PlanContext<'a> {
 }
 
 /// No system tables: for tests and bootstrap.
-pub fn no_system_tables(_schema: &str, _name: &str) -> Option<SystemTable> {
+pub(crate) fn no_system_tables(_schema: &str, _name: &str) -> Option<SystemTable> {
     None
 }
 
@@ -116,8 +116,6 @@ pub struct Prepared {
     pub returns_rows: bool,
     /// Nothing is written or locked: it may run in a read-only transaction.
     pub read_only: bool,
-    /// Locks on whole tables that it takes first, in a cluster below version 8.
-    pub table_locks: Arc<[table_locks::Lock]>,
     /// Relations it depends on, sorted: for privileges and invalidation.
     pub relations: Vec<Oid>,
     /// Whether the plan may be used again, by another execution of the same text under the same settings.
@@ -193,7 +191,6 @@ pub fn prepare_for(
         let asked = Arc::new(finished.asked.clone());
         let (cacheable, notices) = (finished.cacheable, finished.notices.clone());
         let read_only = !finished.writes;
-        let table_locks = table_locks::needed(cx.catalog, &finished.locked);
         let rights = cx.role.map(|role| Rights::new(cx.catalog, cx.database, role));
         let denied = rights.and_then(|rights| finished.asked.check(&rights).err()).map(Box::new);
         if finished.collated {
@@ -205,7 +202,7 @@ pub fn prepare_for(
             return Err(SqlError::new(SqlState::STATEMENT_TOO_COMPLEX, "the statement's plan is nested too deeply")
                 .hint("Simplify it, for instance by joining fewer subqueries at a time."));
         }
-        Ok(Prepared { plan: Arc::new(plan), command, returns_rows, read_only, table_locks, relations, cacheable, notices, denied, asked })
+        Ok(Prepared { plan: Arc::new(plan), command, returns_rows, read_only, relations, cacheable, notices, denied, asked })
     })
 }
 

@@ -1,6 +1,5 @@
 //! Whether a role that has shown who it is may have a session in a database, and what the session begins with.
 
-use meridian_storage::Version;
 use meridian_txn::api::TxnOptions;
 
 use super::Database;
@@ -37,7 +36,7 @@ pub fn admitted<'c>(catalog: &'c CatalogSnapshot, start: &SessionStart) -> Resul
 }
 
 /// The settings of a new session: those that are stored for it, and what its client asks for.
-pub fn settings_of(
+pub(crate) fn settings_of(
     catalog: &CatalogSnapshot,
     role: &RoleDescriptor,
     database: &DatabaseDescriptor,
@@ -72,7 +71,7 @@ impl Database {
         txn.rollback().await;
         let Ok(catalog) = snapshot else { return };
         let open = catalog.relations.values().filter(|r| r.grants == Grants::Everybody).count();
-        if open > 0 && catalog.forms.allows(Version::NEGOTIATED) {
+        if open > 0 {
             tracing::warn!(
                 tables = open,
                 "tables of an earlier release grant everything to everybody; in each database: \

@@ -16,12 +16,11 @@ use crate::catalog::colocation::{self, Buckets};
 use crate::catalog::constraint::{Constraint, constraints};
 use crate::catalog::descriptor::{IndexDescriptor, Oid, RelationDescriptor, TableDescriptor};
 use crate::catalog::keys;
-use crate::catalog::pinned;
 use crate::catalog::sharding::Shards;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::trigger::Trigger;
 use crate::catalog::types::references;
-use crate::ddl::{Analyzer, Constant, IndexExpression, QueryShape, quote, sequence_text};
+use crate::ddl::{Analyzer, Constant, IndexExpression, QueryShape};
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::scan::layout::IndexLayout;
 use crate::exec::{SystemTables, TableExpressions};
@@ -140,11 +139,7 @@ impl Analyzer for SessionAnalyzer {
     ) -> Result<String> {
         let lookup = self.lookup(catalog);
         let columns = table.and_then(|t| t.table()).map(stored::columns_of).unwrap_or_default();
-        let mut expr = table.map_or_else(|| expr.clone_tree(), |t| unqualified(expr, &t.name));
-        if !pinned::is_active(catalog) {
-            name_sequences(&mut expr, catalog, &|name| lookup.relation_oid(name, &self.view.search_path));
-        }
-        let expr = &expr;
+        let expr = &table.map_or_else(|| expr.clone_tree(), |t| unqualified(expr, &t.name));
         let purpose = purpose(what);
         let expected = match purpose {
             Purpose::Check | Purpose::Predicate => None,
@@ -232,34 +227,6 @@ impl Analyzer for SessionAnalyzer {
         }
         Ok(shape)
     }
-}
-
-/// `nextval('s')` means the same sequence for good, whatever the search path will be then.
-fn name_sequences(expr: &mut ast::Expr, catalog: &CatalogSnapshot, find: &dyn Fn(&str) -> Option<Oid>) {
-    let named = |text: &str| {
-        let relation = catalog.relations.get(&find(text)?)?;
-        let schema = catalog.schemas.get(&relation.schema)?;
-        let name = format!("{}.{}", quote(&schema.name), quote(&relation.name));
-        Some(crate::front::parse_expression(&sequence_text(&name)).ok()?.1)
-    };
-    let _: std::ops::ControlFlow<()> = walk::visit_expressions_mut(expr, |e| {
-        if let ast::Expr::Function(call) = e
-            && matches!(call.name.0.last().and_then(|p| p.as_ident()).map(|i| i.value.as_str()), Some("nextval" | "currval" | "setval"))
-            && let ast::FunctionArguments::List(list) = &mut call.args
-            && let Some(ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(argument))) = list.args.first_mut()
-        {
-            let literal = match &*argument {
-                ast::Expr::Cast { expr, .. } => expr.as_ref(),
-                other => other,
-            };
-            if let ast::Expr::Value(ast::ValueWithSpan { value: ast::Value::SingleQuotedString(text), .. }) = literal
-                && let Some(whole) = named(text)
-            {
-                *argument = whole;
-            }
-        }
-        std::ops::ControlFlow::Continue(())
-    });
 }
 
 /// An expression over one table, with its columns named alone: `t.a`, as some tools write it, is `a`.

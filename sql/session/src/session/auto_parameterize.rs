@@ -26,7 +26,6 @@ use super::generic_plan::{finds_single_rows, serves_all};
 use super::plan_cache::{Found, TemplatePlan};
 use super::run::{Commit, Ran, tag};
 use crate::catalog::snapshot::CatalogSnapshot;
-use crate::catalog::uses;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::{self, Parsed, Statement};
 use crate::functions::CatalogLookup;
@@ -47,8 +46,6 @@ impl Session {
             return Ok(false);
         }
         self.look_anew();
-        // What is found out here is remembered: nothing of it may rest on a catalog of yesterday.
-        self.confirm_catalog().await?;
         // Plans over what only this transaction sees are of use to nobody else, and soon not to it.
         if self.catalog().await?.is_own() {
             return Ok(false);
@@ -73,17 +70,11 @@ impl Session {
         }
         let TemplatePlan { planned, statement, types } = plan;
         self.look_anew();
-        self.take_for_granted();
         let catalog = self.catalog().await?;
         if !planned.fits(&catalog) {
             return Ok(false);
         }
-        let (values, looked) = uses::of(|| self.values_of(template, &planned.parameters, &catalog));
-        let Some(values) = values else { return Ok(false) };
-        if !looked.is_empty() {
-            // What a literal names in the catalog is part of the statement as much as what its text names.
-            self.rely_on(&catalog.known(&looked), !planned.prepared.read_only);
-        }
+        let Some(values) = self.values_of(template, &planned.parameters, &catalog) else { return Ok(false) };
         let implicit = self.begins_implicit();
         let commit = if implicit { Commit::WithStatement } else { Commit::Later };
         let values: Arc<[Datum]> = values.into();

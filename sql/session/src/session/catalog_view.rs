@@ -55,7 +55,7 @@ impl CatalogView {
     }
 
     /// Whether no statement has read a relation.
-    pub fn has_read_nothing(&self) -> bool {
+    pub(crate) fn has_read_nothing(&self) -> bool {
         self.read.is_empty()
     }
 
@@ -147,7 +147,7 @@ impl Session {
             // If the snapshot has not moved, the catalog is not looked up again.
             txn.view = CatalogView { shared: txn.view.shared.take(), ..CatalogView::default() };
         } else {
-            txn.view.present_is_due = txn.leased && !txn.in_the_past;
+            txn.view.present_is_due = !txn.in_the_past;
         }
     }
 
@@ -190,7 +190,7 @@ impl Session {
             None => Box::pin(self.cancel.run(store.snapshot(txn.kv.as_mut()))).await??,
         };
         txn.repeatable_accesses += txn.kv.accesses() - accesses;
-        if let Some(relation) = txn.view.first_invalid(&shared).filter(|_| txn.leased) {
+        if let Some(relation) = txn.view.first_invalid(&shared) {
             return Err(txn.view.changed(relation));
         }
         txn.view.present.take_if(|present| present.stored.version <= shared.stored.version);
@@ -319,7 +319,7 @@ impl Session {
     /// Before the commit of a serializable transaction: the relations that it has read must not be truncated, rewritten or dropped below its commit.
     pub(super) async fn rely_on_relations(&mut self) -> Result<()> {
         let txn = self.transaction();
-        if !txn.leased || txn.isolation != Isolation::Serializable || txn.view.read.is_empty() {
+        if txn.isolation != Isolation::Serializable || txn.view.read.is_empty() {
             return Ok(());
         }
         if txn.catalog_at != txn.kv.read_timestamp() {

@@ -56,7 +56,7 @@ pub(super) struct Checkpoint {
 
 impl Checkpoint {
     /// Whether the session held advisory locks, which no retry releases.
-    pub fn has_advisory_locks(&self) -> bool {
+    pub(crate) fn has_advisory_locks(&self) -> bool {
         self.advisory.has_locks()
     }
 }
@@ -70,9 +70,9 @@ impl Session {
         let OpenTransaction {
             changes, catalog, deferred, read_only, key_changes,
             // The caller rolls these back: to a savepoint, or by a restart.
-            kv: _, locks: _, savepoints: _, leased: _, locked_marked_table: _, locks_released: _, statements: _, repeatable_accesses: _,
+            kv: _, locks: _, savepoints: _, locks_released: _, statements: _, repeatable_accesses: _,
             // Looked up again for the snapshot.
-            catalog_at: _, view: _, granted: _, looks: _,
+            catalog_at: _, view: _,
             // Only the client's transaction commands change these.
             explicit: _, failed: _, isolation: _, level: _, deferrable: _, start_micros: _, in_the_past: _, staleness: _, only_planned: _,
             // Set for one statement.

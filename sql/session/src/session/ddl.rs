@@ -30,7 +30,6 @@ use super::analyze::SessionAnalyzer;
 use super::api::ResultSink;
 use super::database::SqlCounters;
 use super::ddl_locks::{DdlLocking, runs_query};
-use super::ddl_retry::Tries;
 use super::event_triggers::WatchedCommand;
 use super::logical_replication::remove_slots_of;
 use super::retry::{RetryPoint, forced_conflict, is_conflict};
@@ -45,7 +44,7 @@ use crate::catalog::trigger::TriggerTiming;
 use crate::catalog::uses::{self, Recorder, Uses};
 use crate::ddl::{DdlRun, Job, JobError, NamedObjects, VALUES, command_tag, duplicates, pass};
 use crate::error::{Result, SqlError, SqlState};
-use crate::exec::backfill::{Chunk, IndexWriters, backfill_chunk, table_span};
+use crate::exec::backfill::{IndexWriters, backfill_rows};
 use crate::front::statement::ReplicationStatement;
 use crate::front::{AlterAction, ColumnChange, Ddl, NameAction};
 use crate::rights::Rights;
@@ -54,15 +53,6 @@ use crate::types::{DataType, Datum};
 
 /// Runs of a schema change inside the server before a serialization failure is shown.
 const MAX_DDL_RETRIES: u32 = 30;
-
-/// How the work on rows is done.
-#[derive(Clone, Copy)]
-struct Manner {
-    /// Rows are locked, so that transactions that change them wait. Otherwise the statement runs again if any row has changed.
-    locks: bool,
-    /// The transaction will not read what is written.
-    unread: bool,
-}
 
 impl Session {
     /// Runs a schema change and answers for it.
@@ -96,57 +86,52 @@ impl Session {
             self.settle_unfinished_index(create, whole).await?;
         }
         if whole {
-            // With table locks, the rows that it checks or copies cannot change. Without them its reads must hold at its commit.
+            // Its table locks keep the rows that it checks or copies from changing.
             let has_event_triggers = !self.db.catalog.latest().event_triggers(self.database).is_empty();
             let runs_query = has_event_triggers || runs_query(ddl) || !self.truncate_triggers(ddl).await?.is_empty();
             let txn = self.transaction();
-            let level = match (txn.leased, runs_query) {
-                (true, true) => txn.level,
-                (true, false) => "read committed",
-                (false, _) => "serializable",
-            };
+            let level = if runs_query { txn.level } else { "read committed" };
             if level != txn.level {
                 self.change_modes(&BeginOptions { level: Some(level), ..BeginOptions::default() })?;
             }
         }
         sink.mark();
-        let mut tries = Tries::default();
         let mut notices = Vec::new();
         let replication = if let Ddl::Replication { statement, .. } = ddl { Some(&**statement) } else { None };
         let outcome = match replication {
             // What it does at the publisher cannot be repeated, so the caller commits it.
             Some(ReplicationStatement::Subscription(name, change)) => {
                 let before = self.replication_definitions().await?;
-                match self.ddl_until_done(ddl, text, false, &mut tries, &mut notices).boxed().await {
+                match self.ddl_until_done(ddl, text, false, &mut notices).boxed().await {
                     Ok(tag) => self.finish_subscription_change((name, change), &before, whole).boxed().await.map(|()| tag),
                     failed => failed,
                 }
             }
-            _ => self.ddl_until_done(ddl, text, whole, &mut tries, &mut notices).await,
+            _ => self.ddl_until_done(ddl, text, whole, &mut notices).await,
         };
-        self.let_writers_in(tries).await;
         self.send_queued_notices(sink).await?;
         self.send_notices(notices, sink).await?;
         sink.complete(&outcome?).await
     }
 
     /// A schema change that is a `whole` transaction runs again after a conflict. `notices` gets those of the last try, also if that fails.
-    async fn ddl_until_done(&mut self, ddl: &Ddl, text: &str, whole: bool, tries: &mut Tries, notices: &mut Notices) -> Result<String> {
+    async fn ddl_until_done(&mut self, ddl: &Ddl, text: &str, whole: bool, notices: &mut Notices) -> Result<String> {
         let point = whole.then(|| Box::new(self.restart_point()));
+        let mut failures = 0;
         loop {
             notices.clear();
             let outside = self.env.routines.retries_outside;
             self.env.routines.retries_outside |= whole;
             let altered_outside = self.altered.replace(Altered::new());
-            let outcome = self.ddl_once(ddl, text, point.as_deref(), tries, notices).await;
+            let outcome = self.ddl_once(ddl, text, point.as_deref(), failures, notices).await;
             self.altered = altered_outside;
             self.env.routines.retries_outside = outside;
             let error = match outcome {
                 Ok(done) => return Ok(done),
                 Err(error) => error,
             };
-            tries.failed += 1;
-            match point.as_deref().filter(|point| tries.failed <= MAX_DDL_RETRIES && self.may_retry(point, &error, tries.failed)) {
+            failures += 1;
+            match point.as_deref().filter(|point| failures <= MAX_DDL_RETRIES && self.may_retry(point, &error, failures)) {
                 Some(point) => Box::pin(self.return_to(point, &error)).await?,
                 None => return Err(self.explain_commit_error(error)),
             }
@@ -174,14 +159,11 @@ impl Session {
         ddl: &Ddl,
         text: &str,
         point: Option<&RetryPoint>,
-        tries: &mut Tries,
+        failures: u32,
         notices: &mut Notices,
     ) -> Result<String> {
         let whole = point.is_some();
-        // Without table locks, the statement locks the rows that it indexes after two failed tries.
-        let locks = !self.transaction().leased && (!whole || tries.failed > 1);
-        self.transaction().ddl = DdlLocking::of(ddl, whole, tries.failed);
-        self.keep_writers_out(tries).await?;
+        self.transaction().ddl = DdlLocking::of(ddl, whole, failures);
         let mut watched = Box::pin(self.start_command(ddl, text, whole)).await?;
         if let (Ddl::AlterTable { name, .. }, false) = (ddl, whole) {
             let named = self.relation(name).await.ok().map(|table| table.id);
@@ -210,16 +192,11 @@ impl Session {
                 self.build_online(changed.jobs, watched.map(Arc::new)).await?;
                 return Ok(tag);
             }
-            if !self.transaction().leased {
-                self.note_tables(&changed.jobs, tries).await?;
-            }
-            let last = changed.jobs.iter().rposition(Job::reads_rows);
-            let ends = whole && n + 1 == steps.len() && !self.has_temporary() && watched.is_none() && !self.alters_row_placement();
-            for (at, job) in changed.jobs.into_iter().enumerate() {
+            for job in changed.jobs {
                 if let (Some(command), Job::Rewrite { table, .. }) = (&watched, &job) {
                     Box::pin(self.announce_rewrite(command, step, *table)).await?;
                 }
-                rows += self.job(job, Manner { locks, unread: ends && last.is_none_or(|last| at >= last) }).await?;
+                rows += self.job(job).await?;
             }
             if changed.skipped {
                 break;
@@ -232,13 +209,12 @@ impl Session {
             Box::pin(self.record_truncate(truncate)).await?;
         }
         self.fire_truncate_triggers(ddl, TriggerTiming::After).await?;
-        self.lock_altered().await?;
         if let Some(command) = &mut watched {
             Box::pin(self.describe_command(command, ddl, text)).await?;
             Box::pin(self.end_command(command)).await?;
         }
         if let Some(point) = point {
-            if tries.failed == 0 && self.forces_retry(point) {
+            if failures == 0 && self.forces_retry(point) {
                 return Err(forced_conflict());
             }
             self.commit_kv().await?;
@@ -263,7 +239,7 @@ impl Session {
     /// The same. If the change is refused, the notices that came before its error are added to `before_error`.
     async fn change_catalog_with_notices(&mut self, change: Change<'_>, before_error: &mut Notices) -> Result<Changed> {
         let mut has_fired = false;
-        let (changed, mut changes, uses) = loop {
+        let (changed, mut changes) = loop {
             let catalog = self.catalog().await?;
             let looked = Recorder::default();
             let mut notices = Vec::new();
@@ -275,7 +251,7 @@ impl Session {
             }
             before_error.append(&mut notices);
             let (changed, changes) = outcome?;
-            if self.transaction().leased && self.lock_change(&catalog, &changes, &uses, &changed.jobs).await? {
+            if self.lock_change(&catalog, &changes, &uses, &changed.jobs).await? {
                 continue;
             }
             if let Change::Statement(ddl) = change {
@@ -290,7 +266,7 @@ impl Session {
                     continue;
                 }
             }
-            break (changed, changes, uses);
+            break (changed, changes);
         };
         let (db, with_dropped_values) = (self.db.clone(), super::dropped_values::tables(&changed.before, &changes));
         db.check_archive_stores(&changes.new_confinements()).await?;
@@ -299,11 +275,6 @@ impl Session {
         new_tables::new_spans(&changed.before, &changes).into_iter().for_each(|span| txn.kv.declare_private(span));
         changes.prepare_ranges(&*db.kv, txn.kv.as_mut()).await?;
         let snapshot = changes.flush(txn.kv.as_mut()).await?;
-        if !txn.leased {
-            for known in [snapshot.known(&uses), changes.take_relied()] {
-                txn.kv.rely_on(&known, snapshot.stored.whole(), txn.catalog_at);
-            }
-        }
         (txn.catalog, txn.changes) = (Some(snapshot), Some(changes));
         if self.newer_catalog().is_some() {
             self.look_at_present().await?;
@@ -382,13 +353,12 @@ impl Session {
     }
 
     /// One piece of work on rows, inside the open transaction; answers how many rows a statement of ours wrote.
-    async fn job(&mut self, job: Job, manner: Manner) -> Result<u64> {
+    async fn job(&mut self, job: Job) -> Result<u64> {
         match job {
             Job::Backfill { table, index } => {
                 let _progress = self.show_index_build(table, index);
                 let index = self.train_inside(table, index).boxed().await?;
-                let has_companion = !index_companions::spans_with_companion(&*self.catalog().await?, table, index).is_empty();
-                let index = self.fill_inside(table, index, Manner { unread: manner.unread && !has_companion, ..manner }).boxed().await?;
+                let index = self.fill_inside(table, index).boxed().await?;
                 self.build_companion_inside(table, index).boxed().await?;
                 self.unique_over_regions(table, index).await?;
                 self.change_catalog(Change::Publish { table, index }).await?;
@@ -404,8 +374,8 @@ impl Session {
                 rows.await?;
             }
             Job::MustBeEmpty { query, error } => self.must_be_empty(&query, *error).await?,
-            Job::Run(sql) => return self.write_rows(&sql, None, manner).await,
-            Job::RunAs { sql, role } => return self.write_rows(&sql, Some(role), manner).await,
+            Job::Run(sql) => return self.write_rows(&sql, None).await,
+            Job::RunAs { sql, role } => return self.write_rows(&sql, Some(role)).await,
             Job::Rewrite { sql, table, scratch, role } => {
                 let _progress = self.show_progress(crate::exec::monitor::LongCommand::Rewrite, table);
                 self.env.functions.recorders.scratch_table = Some(scratch);
@@ -420,7 +390,7 @@ impl Session {
                 let outside = (routines.is_definer, routines.is_restricted);
                 (routines.is_definer, routines.is_restricted) = (outside.0 || role.is_some(), outside.1 || role.is_some());
                 let deferred = role.and(self.txn.as_ref()).map(|txn| txn.deferred.triggers.clone());
-                let outcome = self.write_rows(&sql, role, manner).await;
+                let outcome = self.write_rows(&sql, role).await;
                 let outcome = outcome.and_then(|rows| deferred.map_or(Ok(()), |before| self.refuse_deferred_since(&before)).map(|()| rows));
                 (self.env.routines.is_definer, self.env.routines.is_restricted) = outside;
                 if role.is_some() {
@@ -453,13 +423,10 @@ impl Session {
     }
 
     /// Runs a writing statement of ours; answers how many rows it wrote.
-    async fn write_rows(&mut self, sql: &str, role: Option<Oid>, manner: Manner) -> Result<u64> {
+    async fn write_rows(&mut self, sql: &str, role: Option<Oid>) -> Result<u64> {
         let mut running = self.begin_job(sql, role).await?;
         if role.is_none() {
             running.execution.fire_no_triggers();
-        }
-        if manner.unread {
-            running.execution.leave_unread();
         }
         let written_by_user = self.env.functions.statistics.monitor().written();
         while self.next_batch(&mut running, Arc::from([]), Commit::Later).await?.is_some() {}
@@ -469,13 +436,6 @@ impl Session {
             None => self.env.functions.statistics.monitor().forget_written(&written_by_user),
         }
         Ok(running.execution.affected())
-    }
-
-    /// All rows of a table, as what is left to index at the beginning.
-    async fn whole_table(&mut self, table: Oid) -> Result<Option<Span>> {
-        let catalog = self.catalog().await?;
-        let relation = catalog.relations.get(&table).ok_or_else(|| SqlError::internal("the table vanished"))?;
-        table_span(relation).map(Some)
     }
 
     /// Begins the statement that indexes some rows of a table, and returns that table.
@@ -489,15 +449,14 @@ impl Session {
         Ok(relation)
     }
 
-    /// Indexes one chunk of rows in the open transaction; answers what is left.
-    async fn fill_chunk(&mut self, table: Oid, index: u32, chunk: Chunk) -> Result<Option<Span>> {
+    /// Indexes rows in the open transaction.
+    async fn index_rows(&mut self, table: Oid, index: u32, rows: &[Key]) -> Result<()> {
         let relation = self.begin_chunk(table).await?;
         let (memory, spill) = (self.memory_budget(), self.spill_area());
         let mut lender = self.lender().await?;
         let mut cx = lender.context(Arc::from([]), Commit::Later, memory, spill)?;
         let checks = cx.expressions.row_checks(&relation)?;
-        let rest: BoxFuture<'_, Result<Option<Span>>> = Box::pin(backfill_chunk(&relation, index, &checks, chunk, &mut cx));
-        rest.await
+        backfill_rows(&relation, index, &checks, rows, &mut cx).boxed().await
     }
 
     /// Fails if a query gives a row.
@@ -524,8 +483,7 @@ impl Session {
 
     async fn step(&mut self, step: &Step) -> Result<Option<Span>> {
         match step {
-            Step::Begin { table } => self.whole_table(*table).await,
-            Step::Chunk { table, index, chunk } => self.fill_chunk(*table, *index, chunk.clone()).await,
+            Step::Rows { table, index, rows } => self.index_rows(*table, *index, rows).await.map(|()| None),
             Step::TryRows { table, index, rows } => Box::pin(self.try_rows(*table, *index, rows)).await,
             Step::AwaitLock(key) => Box::pin(self.await_lock(key.clone())).await.map(|()| None),
             Step::Compare { table, index } => self.unique_over_regions(*table, *index).await.map(|()| None),
@@ -584,10 +542,6 @@ impl Session {
     }
 
     async fn rewrite_padded(&mut self, table: Oid) -> Result<()> {
-        // Without table locks the copy could miss a row.
-        if !self.transaction().leased {
-            return Err(super::catalog_view::snapshot_too_old());
-        }
         self.transaction().ddl =
             DdlLocking { tables: Some(LockMode::AccessExclusive), queueing: Queueing::Online, ..DdlLocking::default() };
         self.change_catalog_and_rows(Change::MarkPadded { table }).await
@@ -596,7 +550,7 @@ impl Session {
     /// Makes a change that no statement names, and the rewrites that it needs. The caller has asked for table locks.
     pub(super) async fn change_catalog_and_rows(&mut self, change: Change<'_>) -> Result<()> {
         for job in self.change_catalog(change).await?.jobs {
-            self.job(job, Manner { locks: false, unread: false }).await?;
+            self.job(job).await?;
         }
         Ok(())
     }
@@ -707,10 +661,8 @@ fn in_steps(ddl: &Ddl) -> Option<Vec<Ddl>> {
 
 /// One transaction of an online CREATE INDEX, or of a migration.
 enum Step {
-    /// Find out what there is to index.
-    Begin { table: Oid },
-    /// Index some of it.
-    Chunk { table: Oid, index: u32, chunk: Chunk },
+    /// Index these rows, waiting for their locks.
+    Rows { table: Oid, index: u32, rows: Vec<Key> },
     /// Index these rows, unless one of their keys is locked.
     TryRows { table: Oid, index: u32, rows: Vec<Key> },
     /// Wait until a key is not locked.

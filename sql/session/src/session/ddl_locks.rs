@@ -120,11 +120,6 @@ impl Session {
     /// Begins a statement that a schema change runs on rows. `role`: it has a query of this user in it. Without one, it checks or copies rows, and every row
     /// that commits before the schema change must be among them.
     pub(super) async fn begin_job(&mut self, sql: &str, role: Option<Oid>) -> Result<Running> {
-        if !self.transaction().leased {
-            let running = self.begin_internal(sql, role).await?;
-            self.transaction().kv.insist(true);
-            return Ok(running);
-        }
         let parsed = super::run::parse_generated(sql)?;
         loop {
             self.transaction().kv.begin_statement();

@@ -39,7 +39,7 @@ impl Session {
             ZoneChange::Using(variables) => with_variables(stored, variables, &kv.nodes())?,
             ZoneChange::Discard => Zone::default(),
         };
-        default_zone::write(txn, &zone, kv.version().get())?;
+        default_zone::write(txn, &zone)?;
         sink.complete("ALTER RANGE").await
     }
 }

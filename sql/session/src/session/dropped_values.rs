@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::Session;
 use super::run::Commit;
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
-use crate::catalog::large_values::{SINCE, may_be_large};
+use crate::catalog::large_values::may_be_large;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::store::CatalogChanges;
 use crate::catalog::uses;
@@ -20,7 +20,7 @@ pub(super) fn tables(before: &CatalogSnapshot, changes: &CatalogChanges) -> Vec<
         };
         old.storage_id == new.storage_id && old.columns.iter().any(|column| may_be_large(column) && new.column(column.id).is_none())
     };
-    let changed = changes.changed_relations().filter(|_| before.forms.allows(SINCE));
+    let changed = changes.changed_relations();
     let mut tables: Vec<Oid> = uses::unnoted(|| changed.filter(has_lost).map(|relation| relation.id).collect());
     tables.sort_unstable();
     tables.dedup();

@@ -23,7 +23,7 @@ impl Session {
     pub(super) fn may_replace_storage(&self) -> bool {
         let is_top_level =
             self.env.routines.depth == 0 && self.altered.is_none() && self.portals.values().all(|portal| portal.snapshot.is_none());
-        is_top_level && self.txn.as_ref().is_some_and(|txn| txn.leased && txn.deferred.is_empty() && txn.view.rebuilt.is_empty())
+        is_top_level && self.txn.as_ref().is_some_and(|txn| txn.deferred.is_empty() && txn.view.rebuilt.is_empty())
     }
 
     /// Does nothing if another transaction uses the table, or has written it. The running statement must see no row there.

@@ -395,10 +395,7 @@ impl Session {
         let expected = match &statement.parsed {
             Some(parsed) if plannable(parsed) => {
                 self.check_usable()?;
-                let planned = match self.plan_to_bind(parsed, &statement.planned) {
-                    Some(planned) => planned,
-                    None => self.planned_for_bind(&statement).await?,
-                };
+                let planned = self.planned_for_bind(&statement).await?;
                 bound.fields = planned.fields.clone();
                 bound.planned = Some(planned.clone());
                 planned.parameters.clone()
@@ -520,10 +517,7 @@ impl Session {
         // The portal is taken out while it runs: a statement cannot reach its own portal.
         let Some(mut portal) = self.portals.remove(name) else { return Err(SqlError::internal("the portal vanished")) };
         // DDL since Bind: the plan speaks of objects that may be gone.
-        let current = match self.granted_plan(&statement.planned) {
-            Some(planned) => planned,
-            None => self.planned(statement).await?,
-        };
+        let current = self.planned(statement).await?;
         let mut planned = match (&portal.planned, &portal.state) {
             (Some(planned), PortalState::Ready) if !Arc::ptr_eq(planned, &current) => current,
             (Some(planned), _) => planned.clone(),

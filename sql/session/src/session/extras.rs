@@ -6,9 +6,9 @@ use std::sync::{Arc, OnceLock};
 use async_trait::async_trait;
 use futures::future::try_join_all;
 use meridian_sql_jobs::Jobs;
-use meridian_storage::{Key, Version};
+use meridian_storage::Key;
 use meridian_txn::Kv;
-use meridian_txn::api::{Columns, CountState, Get, Got, LockInfo, LockStrength, SessionId, Standing, TxnOptions};
+use meridian_txn::api::{CountState, LockInfo, LockStrength, SessionId, Standing};
 
 use super::environment::kv_micros;
 use super::peers::Roster;
@@ -18,10 +18,10 @@ use crate::catalog::descriptor::{Oid, RelationDescriptor};
 use crate::catalog::keys::sequence_key;
 use crate::catalog::locality::regional_sequence::Counters;
 use crate::catalog::object_locks::{Lockable, mode_name};
+use crate::catalog::objects;
 use crate::catalog::replication::state::{SlotStatus, SubscriptionStatus};
 use crate::catalog::snapshot::CatalogSnapshot;
-use crate::catalog::{objects, table_locks};
-use crate::error::{Result, SqlError};
+use crate::error::Result;
 use crate::rights::Rights;
 use crate::system_catalog::extras::{
     Activity, Cursor, Lock, PreparedStatement, SequenceInfo, SettingInfo, SettingState, SystemExtras, Tls,
@@ -103,10 +103,8 @@ impl SystemExtras for Extras {
     async fn locks(&self) -> Vec<Lock> {
         let shown = |lock: LockInfo| {
             let name = lock.name.as_deref().and_then(super::advisory::Name::shown);
-            let whole = name.is_none() && table_locks::table_of(&lock.key).is_some();
             // As PostgreSQL names the locks on tuples, and on what advisory locks name.
             let mode = match (lock.strength, name) {
-                _ if whole => table_locks::mode_shown(&lock.key, lock.strength),
                 (LockStrength::Share, Some(_)) => "ShareLock",
                 (_, Some(_)) => "ExclusiveLock",
                 (LockStrength::KeyShare, None) => "AccessShareLock",
@@ -115,11 +113,7 @@ impl SystemExtras for Extras {
                 (LockStrength::Update, None) => "AccessExclusiveLock",
             };
             Lock {
-                locktype: match name {
-                    Some(_) => "advisory",
-                    None if whole => "relation",
-                    None => "tuple",
-                },
+                locktype: if name.is_some() { "advisory" } else { "tuple" },
                 database: name.map(|n| n.0),
                 key: name.is_none().then_some(lock.key),
                 object: name.map(|n| (n.1, n.2, n.3)),
@@ -169,18 +163,8 @@ fn sequence_info(Standing { state, ahead }: Standing) -> Option<SequenceInfo> {
 }
 
 /// Where a sequence stands: how far values have been given out, not how far its row runs ahead of them.
-pub async fn standing(kv: &Kv, key: Key) -> Result<Standing> {
-    if kv.version().allows(Version::NEGOTIATED) {
-        return kv.standing(SessionId::NONE, &key).await.map_err(SqlError::from);
-    }
-    let mut txn = kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() });
-    let got = txn.get(vec![Get { key, columns: Columns::All, lock: None }]).await;
-    txn.rollback().await;
-    let state = match got?.pop() {
-        Some(Got::Value(Some(row))) => Some(CountState::decode(&row)?),
-        _ => None,
-    };
-    Ok(Standing { state, ahead: 0 })
+pub(crate) async fn standing(kv: &Kv, key: Key) -> Result<Standing> {
+    Ok(kv.standing(SessionId::NONE, &key).await?)
 }
 
 /// A lock on a table or another object as `pg_locks` shows it. A lock on a definition or a name is one on an object: that, or its schema or database.

@@ -145,13 +145,13 @@ impl SessionFunctions {
     }
 
     /// Warnings of the batch.
-    pub fn take_warnings(&mut self) -> Vec<SqlError> {
+    pub(crate) fn take_warnings(&mut self) -> Vec<SqlError> {
         self.warnings.extend(self.statistics.take_warning());
         std::mem::take(&mut self.warnings)
     }
 
     /// Ends the batch. Returns the settings that it changed.
-    pub fn take_changes(&mut self) -> Vec<(String, Option<String>, bool)> {
+    pub(crate) fn take_changes(&mut self) -> Vec<(String, Option<String>, bool)> {
         self.pending.clear();
         self.blockers = Blockers::default();
         std::mem::take(&mut self.changes)
@@ -371,7 +371,7 @@ impl ExecutorFunctions for SessionFunctions {
                 Box::pin(super::job_control::apply(&self.db, (self.role, self.database), command, *id)).await
             }
             ("meridian_reload_schedule", [schedule]) => {
-                self.changes_schedules = self.db.jobs.are_shared();
+                self.changes_schedules = true;
                 schedule.as_str().map(|text| meridian_sql_jobs::Schedule::of_pg_cron(text, false)).transpose().map(|_| Datum::Void)
             }
             ("current_query", []) => {

@@ -66,7 +66,6 @@ impl Session {
         let mut locks = object_locks::for_statement(&catalog, &[object_locks::Target::written(table, true, false)]).to_vec();
         let columns = catalog.relations.get(&table).and_then(|relation| relation.table()).into_iter().flat_map(|table| &table.columns);
         locks.extend(columns.filter_map(|column| column.owned_sequence).map(|oid| object_locks::on_relation(oid, LockMode::RowExclusive)));
-        self.lock_marked_to_write(table).await?;
         self.lock_for_statement(&locks).await
     }
 

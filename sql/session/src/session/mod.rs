@@ -14,7 +14,6 @@
 //!   past           snapshots that are given as a time, and databases that were dropped since
 //!   stale_reads    the snapshot of a read with bounded staleness; cut_off: logins in a region that reaches no other
 //!   locking        locks on tables; ddl_locks: those of schema changes; lock_table: LOCK TABLE
-//!   granted        the catalog taken for granted while its version is looked at
 //!   conflict       40001 and 40P01 in words
 //!   error_redaction   removes row values from errors for roles that may not read them
 //!   simple         query strings, and every statement kind's way
@@ -47,7 +46,7 @@
 //! ```
 
 mod admission;
-pub mod admission_control;
+pub(crate) mod admission_control;
 mod advisory;
 mod analyze;
 pub mod api;
@@ -71,7 +70,6 @@ mod cut_off;
 mod database;
 mod ddl;
 mod ddl_locks;
-mod ddl_retry;
 mod default_zone;
 mod dropped_values;
 mod empty_table;
@@ -87,7 +85,6 @@ mod filled_in;
 mod forward;
 mod functions;
 mod generic_plan;
-mod granted;
 mod history_access;
 mod hot_ranges;
 mod hot_statements;
@@ -108,7 +105,7 @@ mod range_names;
 pub mod redact;
 mod regions;
 mod retry;
-pub mod role_limits;
+pub(crate) mod role_limits;
 mod routine;
 mod run;
 pub mod settings;

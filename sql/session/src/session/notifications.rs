@@ -17,7 +17,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use meridian_clock::Timestamp;
 use meridian_storage::Key;
-use meridian_txn::api::{Inbox, KvError, LockWait, NOTIFICATIONS, Notification, NotificationLoss, SessionId};
+use meridian_txn::api::{Inbox, KvError, LockWait, Notification, NotificationLoss, SessionId};
 use meridian_txn::{Kv, Listener, Publication, Txn};
 use parking_lot::Mutex;
 
@@ -85,13 +85,6 @@ impl Notifications {
         [&self.database.to_be_bytes(), channel.as_bytes()].concat().into()
     }
 
-    fn check_version(&self, command: &str) -> Result<()> {
-        if self.kv.version().allows(NOTIFICATIONS) {
-            return Ok(());
-        }
-        Err(SqlError::unsupported(format!("{command} during an upgrade")).hint("Finish the upgrade of all nodes."))
-    }
-
     /// NOTIFY and `pg_notify`.
     pub fn notify(&mut self, channel: &str, payload: &str) -> Result<()> {
         let invalid = |message: &str| Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message));
@@ -104,7 +97,6 @@ impl Notifications {
         if payload.len() > PAYLOAD_BYTES_MAX {
             return invalid("payload string too long");
         }
-        self.check_version("NOTIFY")?;
         let payload = Bytes::copy_from_slice(payload.as_bytes());
         let notification = Notification { channel: self.key(channel), payload, sender: self.session };
         if !self.distinct.contains(&notification) {
@@ -127,7 +119,7 @@ impl Notifications {
     }
 
     /// `pg_notification_queue_usage()`: of this node.
-    pub fn queue_usage(&self) -> f64 {
+    pub(crate) fn queue_usage(&self) -> f64 {
         let queue = self.kv.notification_queue();
         (queue.bytes as f64 / queue.bytes_max.max(1) as f64).min(1.0)
     }
@@ -170,7 +162,7 @@ impl Notifications {
     }
 
     /// The last step before the commit of `txn`.
-    pub async fn prepare_commit(&mut self, txn: &mut Txn, wait: LockWait) -> Result<Option<Publication>, KvError> {
+    pub(crate) async fn prepare_commit(&mut self, txn: &mut Txn, wait: LockWait) -> Result<Option<Publication>, KvError> {
         if let Some(after) = self.channels_after_commit() {
             for name in without(&after, &self.channels) {
                 let key = self.key(&name);
@@ -195,7 +187,7 @@ impl Notifications {
     }
 
     /// The first step after the commit. After a failure the actions stay, since the transaction may run again.
-    pub async fn finish_commit(&mut self, publication: Option<Publication>, outcome: &Result<Timestamp, KvError>) {
+    pub(crate) async fn finish_commit(&mut self, publication: Option<Publication>, outcome: &Result<Timestamp, KvError>) {
         if let Some(publication) = publication {
             publication.finish(outcome).await;
         }
@@ -269,7 +261,6 @@ impl Session {
     pub(super) async fn notification_statement(&mut self, statement: &NotificationStatement, sink: &mut dyn ResultSink) -> Result<()> {
         let tag = match statement {
             NotificationStatement::Listen(channel) => {
-                self.env.functions.notifications.check_version("LISTEN")?;
                 self.record_action(|notifications| notifications.record(Action::Listen(channel.clone())))?;
                 "LISTEN"
             }

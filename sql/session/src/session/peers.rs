@@ -18,7 +18,6 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use meridian_storage::Version;
 use meridian_txn::Kv;
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
@@ -200,8 +199,7 @@ impl Roster {
     /// The sessions of this node.
     pub fn here(&self) -> Vec<Activity> {
         let now = kv_micros(&*self.kv);
-        // An older node looks for lock waits only of sessions without a wait event.
-        let waits = if self.kv.version().allows(Version::GATEWAY_LEASES) { self.statistics.wait_events() } else { BTreeMap::new() };
+        let waits = self.statistics.wait_events();
         self.sessions.lock().iter().map(|(pid, entry)| activity(*pid, entry, waits.get(pid).copied(), now)).collect()
     }
 
@@ -233,10 +231,10 @@ impl Roster {
         self.details.lock().iter().map(|(pid, details)| (*pid, details.tls.clone())).collect()
     }
 
-    /// The TLS of the sessions of all nodes that answer. Below cluster version 8, of this node only.
+    /// The TLS of the sessions of all nodes that answer.
     pub async fn encryption(&self) -> Vec<(i32, Option<Tls>)> {
         let mut all = self.encryption_here();
-        let others = self.others.get().filter(|_| self.kv.version().allows(Version::GATEWAY_LEASES));
+        let others = self.others.get();
         if let (Some(others), Some(question)) = (others, encode(&Question::Encryption)) {
             for answer in others.ask_all(question).await {
                 if let Some(Answer::Encryption(sessions)) = decode(&answer) {
@@ -263,9 +261,9 @@ impl Roster {
         self.others.get().map(|others| others.members()).unwrap_or_default()
     }
 
-    /// The replies of the other nodes that answer. Below cluster version 8 none is asked.
+    /// The replies of the other nodes that answer.
     pub(super) async fn ask_for_statistics(&self, request: cumulative::Request) -> Vec<cumulative::Reply> {
-        let others = self.others.get().filter(|_| self.kv.version().allows(Version::GATEWAY_LEASES));
+        let others = self.others.get();
         let (Some(others), Some(question)) = (others, encode(&Question::Statistics(request))) else { return vec![] };
         let reply = |answer: Bytes| if let Some(Answer::Statistics(reply)) = decode(&answer) { Some(reply) } else { None };
         others.ask_all(question).await.into_iter().filter_map(reply).collect()

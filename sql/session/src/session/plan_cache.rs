@@ -12,7 +12,6 @@ use std::sync::{Arc, OnceLock};
 
 use equivalent::Equivalent;
 use indexmap::IndexMap;
-use meridian_txn::api::Known;
 use parking_lot::Mutex;
 
 use super::api::Field;
@@ -69,8 +68,6 @@ pub struct Planned {
     pub fields: Option<Arc<[Field]>>,
     /// The settings it was made under.
     pub environment: Arc<str>,
-    /// What a transaction relies on that runs it.
-    pub relies_on: Arc<[Known]>,
     /// The relations that were looked up for it.
     pub relations: Arc<[Oid]>,
     /// The relations that it names, reads or writes. A `regclass` constant is not among them.
@@ -115,7 +112,6 @@ impl Planned {
             parameters,
             fields,
             environment,
-            relies_on: catalog.known(uses),
             relations: uses.iter().filter_map(|one| if let Use::Object(Kind::Relation, oid) = one { Some(*oid) } else { None }).collect(),
             custom_plans: CustomPlans::default(),
             unlocked_row: None,

@@ -61,7 +61,7 @@ impl Session {
 
     /// Whether an execution that was planned for `snapshot` needs [`Session::check_snapshot`] before it reads.
     pub(super) fn may_differ_from(&self, snapshot: Option<&StatementSnapshot>) -> bool {
-        let Some(txn) = self.txn.as_ref().filter(|txn| txn.leased) else { return false };
+        let Some(txn) = &self.txn else { return false };
         snapshot.is_none_or(|snapshot| snapshot.at != txn.kv.read_timestamp()) && !Control::PlanSnapshot.is_off()
     }
 

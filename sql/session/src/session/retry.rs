@@ -77,6 +77,13 @@ impl Session {
         is_curable && !self.is_changing_node() && self.can_restore(&point.checkpoint)
     }
 
+    /// Whether a statement may have failed only because it guessed rows, which its commit would have validated.
+    pub(super) fn may_have_guessed_wrongly(&self, error: &SqlError) -> bool {
+        // Conflicts are retried anyway, and what may have been committed must not run again.
+        let is_decided = matches!(error.kv(), Some(KvError::Ambiguous(_) | KvError::Retry { .. } | KvError::Deadlock { .. }));
+        !is_decided && error.code != SqlState::QUERY_CANCELED && self.txn.as_ref().is_some_and(|txn| txn.kv.has_guessed())
+    }
+
     /// Whether a commit has refused a key that was written without a lock, at a level where the statement has to wait for the open writer of the
     /// row that has that key. The next attempt locks its keys.
     pub(super) fn may_have_missed_writer(&self, error: &SqlError) -> bool {

@@ -10,7 +10,8 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use meridian_clock::heavy;
 use meridian_clock::memory::Level;
-use meridian_txn::api::{Isolation, Known, KvError, ObjectLock, SnapshotHold, View};
+use meridian_storage::Key;
+use meridian_txn::api::{Isolation, KvError, ObjectLock, RetryCause, SnapshotHold, View};
 
 use super::api::{Field, Format, ResultSink};
 use super::database::SqlCounters;
@@ -23,8 +24,7 @@ use super::retry::{RetryPoint, forced_conflict};
 use super::{Session, starvation};
 use crate::catalog::descriptor::Oid;
 use crate::catalog::snapshot::CatalogSnapshot;
-use crate::catalog::table_locks;
-use crate::catalog::uses::{self, Recorder};
+use crate::catalog::uses;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::monitor::WaitEvent;
 use crate::exec::relational::lock_rows::Pace;
@@ -72,10 +72,8 @@ pub struct Running {
     light: bool,
     /// Whether it changes rows.
     writes: bool,
-    /// What its transaction relies on, until that has been said.
-    relies_on: Option<Arc<[Known]>>,
-    /// Locks on whole tables that it takes then.
-    table_locks: Arc<[table_locks::Lock]>,
+    /// Whether a batch has been asked of it.
+    has_begun: bool,
     /// The object locks that it needs, until the transaction has taken them and noted `relations`.
     uses: Option<Arc<[ObjectLock]>>,
     /// The relations that were looked up for it.
@@ -205,7 +203,7 @@ impl Session {
             if error.code == SqlState::SERIALIZATION_FAILURE {
                 return Box::pin(self.advance_or_fail()).await.map(|()| Ran::Outdated);
             }
-            return if Box::pin(self.confirm_catalog()).await? { Err(error) } else { Ok(Ran::Outdated) };
+            return Err(error);
         }
         // Only the first statement of a transaction queues: a later one may hold the locks or the memory that others wait for.
         if self.db.memory.exceeds(Level::Queue)
@@ -284,8 +282,9 @@ impl Session {
                     return self.complete(planned, rows, running.execution.affected(), commit, sink).await.map(Ran::Complete);
                 }
                 Err(error) if self.is_changing_node() => return Err(error),
-                Err(error) if is_committing && self.may_have_missed_writer(&error) => super::granted::outdated(),
-                Err(error) if self.is_granted() || self.has_guessed() => Box::pin(self.blame(error)).await?,
+                Err(error) if is_committing && self.may_have_missed_writer(&error) || self.may_have_guessed_wrongly(&error) => {
+                    RetryCause::ReadChanged.at(Key::new()).into()
+                }
                 Err(error) => error,
             };
             tries += 1;
@@ -348,7 +347,7 @@ impl Session {
     pub(super) async fn begin_locked(&mut self, planned: &Planned) -> Result<bool> {
         self.lock_for_statement(planned.prepared.object_locks()).await?;
         self.begin_statement();
-        if self.transaction().leased && !planned.fits(&*self.catalog().await?) {
+        if !planned.fits(&*self.catalog().await?) {
             return Ok(false);
         }
         self.transaction().note_reads(&planned.relations, &planned.whole_rows, planned.searches_vectors);
@@ -368,9 +367,6 @@ impl Session {
         loop {
             let room = if max_rows == 0 { u64::MAX } else { max_rows - rows };
             let batch = pin!(self.next_rows(running, params.clone(), room, commit)).await?;
-            if self.is_granted() {
-                Box::pin(self.confirm_before_showing(running.writes, commit)).await?;
-            }
             if !self.env.routines.notices.is_empty() {
                 Box::pin(self.send_queued_notices(sink)).await?;
             }
@@ -452,8 +448,7 @@ impl Session {
             spill: self.spill_area(),
             light: planned.light,
             writes: !planned.prepared.read_only,
-            relies_on: Some(planned.relies_on.clone()),
-            table_locks: planned.prepared.table_locks.clone(),
+            has_begun: false,
             uses: Some(planned.prepared.object_locks().clone()),
             relations: planned.relations.clone(),
             in_use: planned.in_use.clone(),
@@ -501,13 +496,7 @@ impl Session {
         if !running.light {
             self.cancel.enter().await;
         }
-        let is_first_batch = running.relies_on.is_some();
-        if let Some(known) = running.relies_on.take() {
-            self.rely_on(&known, running.writes);
-            if !running.table_locks.is_empty() && !self.transaction().leased {
-                Box::pin(self.take_table_locks(&running.table_locks, false)).await?;
-            }
-        }
+        let is_first_batch = !std::mem::replace(&mut running.has_begun, true);
         if let Some(locks) = running.uses.take() {
             // The caller cannot plan again. It has usually taken the locks when it planned.
             if self.lock_for_statement(&locks).await? {
@@ -526,7 +515,7 @@ impl Session {
         }
         let (memory, spill) = (running.memory.clone(), running.spill.clone());
         let catalog = self.planned_with().await?;
-        let (present, leased) = (self.look_from(running.view), self.transaction().leased);
+        let present = self.look_from(running.view);
         if running.hold.is_none() {
             let kv = &mut self.transaction().kv;
             let view = kv.view();
@@ -540,18 +529,13 @@ impl Session {
             return Err(error);
         }
         let caller = std::mem::replace(&mut self.env.routines.caller, running.snapshot.take());
-        // A statement that changes rows reads more of the catalog while it runs: foreign keys and the like. That must be noted, too.
-        let looked = (running.writes && !leased).then(Recorder::default);
         let load = running.execution.load_state().filter(|_| is_first_batch && self.may_replace_storage());
         let params_of_load = load.map(ExecState::allow_storage_request).map(|()| params.clone());
         let mut batch = {
             let mut lender = Lender::new(self, catalog, Some(&running.in_use));
             let mut cx = lender.context(params, commit, memory, spill)?;
             cx.pace.wanted = wanted;
-            match &looked {
-                Some(looked) => looked.during(running.execution.next(&mut cx)).await,
-                None => running.execution.next(&mut cx).await,
-            }
+            running.execution.next(&mut cx).await
         };
         if let Some(params) = params_of_load.filter(|_| batch.is_ok())
             && let Some(table) = running.execution.load_state().and_then(ExecState::take_storage_request)
@@ -562,10 +546,7 @@ impl Session {
         running.view = self.txn.as_ref().map(|txn| txn.kv.view());
         self.look_from(present);
         self.env.functions.statistics.count_spill(&running.spill);
-        if let Some(looked) = looked {
-            self.has_acted_on(&looked);
-        }
-        if leased && self.txn.as_ref().is_some_and(|txn| txn.kv.newest_seen() > txn.catalog_at) {
+        if self.txn.as_ref().is_some_and(|txn| txn.kv.newest_seen() > txn.catalog_at) {
             Box::pin(self.check_types_of_newer_rows(&running.relations)).await?;
         }
         self.apply_function_effects()?;

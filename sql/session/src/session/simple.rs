@@ -252,14 +252,7 @@ impl Session {
     }
 
     async fn plan_and_run(&mut self, parsed: &Parsed, commit: Commit, sink: &mut dyn ResultSink) -> Result<()> {
-        self.take_for_granted();
-        let mut planned = match self.plan(parsed, &[], false).await {
-            Err(error) if self.is_granted() => match self.confirm_catalog().await? {
-                true => return Err(error),
-                false => self.plan(parsed, &[], false).await?,
-            },
-            planned => planned?,
-        };
+        let mut planned = self.plan(parsed, &[], false).await?;
         if !planned.parameters.is_empty() {
             return Err(SqlError::new(SqlState::UNDEFINED_PARAMETER, "there is no parameter $1"));
         }

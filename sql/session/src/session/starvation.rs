@@ -34,9 +34,6 @@ impl Session {
     pub(super) async fn lock_out_writers(&mut self, planned: &Planned) -> Result<()> {
         let catalog = self.catalog().await?;
         let txn = self.transaction();
-        if !txn.leased {
-            return Ok(());
-        }
         let mut modes = BTreeMap::new();
         for relation in planned.in_use.iter().filter_map(|oid| catalog.relations.get(oid)) {
             let oid = relation.partition.as_ref().map_or(relation.id, |partition| partition.table);

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use meridian_clock::Timestamp;
 use meridian_clock::controls::Control;
 use meridian_sql_catalog::fence;
-use meridian_txn::api::{Isolation, Known, KvError, LockWait, RetryCause, Savepoint, SessionId, TxnOptions};
+use meridian_txn::api::{Isolation, KvError, LockWait, RetryCause, Savepoint, SessionId, TxnOptions};
 use meridian_txn::{ObjectLocks, Txn};
 
 use super::Session;
@@ -24,7 +24,6 @@ use super::stale_reads::Staleness;
 use super::telemetry::CommitObservation;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::store::CatalogChanges;
-use crate::catalog::uses::Recorder;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::dml::key_changes::KeyChanges;
 use crate::exec::fk::DeferredChecks;
@@ -33,7 +32,7 @@ use crate::exec::snapshot;
 use crate::front;
 
 /// The name of savepoints that procedural blocks make for their handlers. No user can write it.
-pub const GUARD: &str = "\0";
+pub(crate) const GUARD: &str = "\0";
 
 /// An open transaction.
 pub struct OpenTransaction {
@@ -62,19 +61,10 @@ pub struct OpenTransaction {
     pub view: CatalogView,
     /// Its locks on tables and other objects.
     pub locks: ObjectLocks,
-    /// It began when the cluster's version allowed gateway leases. Otherwise its commit validates the descriptors that it has used, and `LOCK TABLE`
-    /// takes the locks of `catalog::table_locks`.
-    pub leased: bool,
-    /// It is not `leased`, and has locked a table against writers.
-    pub locked_marked_table: bool,
     /// When locks that conflict with its strong ones were last released.
     pub locks_released: Timestamp,
     /// How the schema change that runs now locks.
     pub ddl: DdlLocking,
-    /// That catalog is only presumed to be current so far ([`Session::take_for_granted`]).
-    pub granted: bool,
-    /// It once was the wrong one: from now on the transaction looks.
-    pub looks: bool,
     /// What it changed in the catalog.
     pub changes: Option<CatalogChanges>,
     /// Rows that it has written, by table: they count for ANALYZE once it has committed.
@@ -135,7 +125,6 @@ impl OpenTransaction {
         self.key_changes.rollback_to(0);
         self.locks.release_to(0);
         (self.catalog, self.view) = (None, CatalogView::default());
-        (self.leased, self.locked_marked_table) = (self.locks.is_active(), false);
         for savepoint in &mut self.savepoints {
             (savepoint.kv, savepoint.object_locks, savepoint.state.key_changes) = (self.kv.savepoint(), 0, 0);
         }
@@ -263,9 +252,7 @@ impl Session {
         OpenTransaction {
             kv,
             view: CatalogView::default(),
-            leased: locks.is_active(),
             locks,
-            locked_marked_table: false,
             locks_released: Timestamp::ZERO,
             ddl: DdlLocking::default(),
             explicit,
@@ -281,8 +268,6 @@ impl Session {
             },
             catalog: None,
             catalog_at: Timestamp::ZERO,
-            granted: false,
-            looks: false,
             changes: None,
             written: super::upkeep::changes::Changes::default(),
             deferred: DeferredChecks::default(),
@@ -528,7 +513,6 @@ impl Session {
                     meridian_sql_jobs::definitions_changed(txn.kv.as_mut())?;
                 }
                 fence::apply(txn.kv.as_mut());
-                let needs_strong_locks = txn.locked_marked_table || txn.changes.as_ref().is_some_and(CatalogChanges::is_shared);
                 let notifications = &mut self.env.functions.notifications;
                 let mut publication = None;
                 if notifications.has_actions() {
@@ -539,7 +523,7 @@ impl Session {
                 let outcome = if txn.read_only && !txn.kv.has_writes() {
                     txn.kv.commit().await
                 } else {
-                    let commit = pin!(txn.locks.commit(txn.kv.as_mut(), needs_strong_locks && !txn.leased));
+                    let commit = pin!(txn.locks.commit(txn.kv.as_mut()));
                     observation.span.scope(commit).await.map_err(as_conflict)
                 };
                 observation.end(&self.db.service_levels, outcome.is_err());
@@ -689,28 +673,6 @@ impl Session {
         if schema != self.env.temporary_schema {
             self.env.temporary_schema = schema;
             self.env.refresh();
-        }
-    }
-
-    /// The transaction has acted on what it knows of the catalog: to change rows, or, if all that it reads must hold at its commit, at all. With leases, its
-    /// table locks make that unnecessary.
-    pub(super) fn rely_on(&mut self, known: &Arc<[Known]>, writes: bool) {
-        if let Some(txn) = &mut self.txn
-            && !txn.leased
-            && (writes || txn.isolation == Isolation::Serializable)
-            && !known.is_empty()
-        {
-            let whole = txn.catalog.as_ref().and_then(|catalog| catalog.stored.whole());
-            txn.kv.rely_on(known, whole, if txn.granted { Timestamp::ZERO } else { txn.catalog_at });
-        }
-    }
-
-    /// The same with what was looked at in the catalog while rows were changed.
-    pub(super) fn has_acted_on(&mut self, looked: &Recorder) {
-        let uses = looked.take();
-        let catalog = self.txn.as_ref().and_then(|txn| txn.catalog.clone());
-        if let Some(catalog) = catalog.filter(|_| !uses.is_empty()) {
-            self.rely_on(&catalog.known(&uses), true);
         }
     }
 

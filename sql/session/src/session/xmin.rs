@@ -33,9 +33,6 @@ impl Session {
             if self.transaction().in_the_past || self.may_run(prepared).is_err() {
                 return Ok(false);
             }
-            if !self.transaction().leased {
-                return Err(super::catalog_view::snapshot_too_old());
-            }
             for table in &prepared.asked.untracked_xmin {
                 match self.must_mark_in_transaction(*table).await? {
                     true => self.mark_in_transaction(*table).await?,
@@ -80,7 +77,7 @@ impl Session {
         let (kv, session) = (&*self.db.kv, SessionId(self.pid));
         let initial = self.cancel.run(transaction_id::draw(kv, session, txn.kv.as_mut())).await?? as u32;
         let writer = match txn.kv.has_writes() {
-            true => Some(self.cancel.run(transaction_id::assign(kv, session, txn.kv.as_mut(), &mut self.env.sequences)).await?? as u32),
+            true => Some(self.cancel.run(transaction_id::assign(txn.kv.as_mut(), &mut self.env.sequences)).await?? as u32),
             false => None,
         };
         let mode = if Control::XminWaitsForWriters.is_off() { LockMode::AccessShare } else { LockMode::Share };

@@ -7,7 +7,6 @@ use super::cells::{Row, array, row};
 use super::extras::{Activity, SettingInfo, SettingState, Tls};
 use super::fixed;
 use crate::catalog::object_locks::Lockable;
-use crate::catalog::table_locks;
 use crate::error::Result;
 use crate::key_description::{describe_key, may_see_rows};
 use crate::rights::predefined;
@@ -53,7 +52,7 @@ pub async fn locks(cx: &Cx<'_>) -> Vec<Row> {
         let pid = (l.pid != 0).then_some(l.pid);
         let whole = l.key.as_deref().and_then(|key| match Lockable::of(key) {
             Some(Lockable::Object(_, relation)) => Some(relation),
-            _ => table_locks::table_of(key),
+            _ => None,
         });
         let (relation, database) =
             (relation.or(whole), database.or(whole.and_then(|oid| Some(cx.view.catalog.relations.get(&oid)?.database))));
@@ -89,7 +88,7 @@ fn connection(pid: i32, tls: Option<&Tls>) -> Result<Row> {
 }
 
 /// `pg_stat_gssapi`: nobody comes by it.
-pub async fn gssapi(cx: &Cx<'_>) -> Vec<Row> {
+pub(crate) async fn gssapi(cx: &Cx<'_>) -> Vec<Row> {
     cx.extras.activity(cx.session.backend_pid).await.iter().map(|a| row![a.pid, false, (), false]).collect()
 }
 

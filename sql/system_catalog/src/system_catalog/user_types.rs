@@ -70,7 +70,7 @@ impl View {
     }
 
     /// Schema and name of a type, as `pg_type` has them.
-    pub fn type_place(&self, ty: DataType) -> Option<(Oid, String)> {
+    pub(crate) fn type_place(&self, ty: DataType) -> Option<(Oid, String)> {
         if !ty.is_own() {
             return ty.info().map(|info| (self.schema_of_member(ty.extension()), info.name.to_owned()));
         }
@@ -143,10 +143,6 @@ impl KnowsTypes for Lookup {
         eval(&check, std::slice::from_ref(value), &mut EvalCx::new(functions, &[], &[])).map(drop)
     }
 
-    fn allows_newer_values(&self) -> bool {
-        crate::catalog::pinned::is_active(&self.view.catalog)
-    }
-
     fn shape(&self, ty: DataType) -> Option<Shape> {
         let Some(OwnKind::Row(relation)) = ty.own_kind() else { return Some(self.view.catalog.own_type(ty)?.shape()) };
         let relation = self.view.catalog.relations.get(&relation)?;
@@ -187,10 +183,6 @@ impl KnowsTypes for Lookup {
             Some(database) if database.has_simple_citext_folding => CaseFolding::Simple,
             _ => CaseFolding::Full,
         }
-    }
-
-    fn has_values_of_18(&self) -> bool {
-        self.view.catalog.forms.allows(crate::catalog::options::SQL_OF_18)
     }
 
     fn routine_name(&self, routine: Oid) -> Option<String> {
@@ -455,7 +447,7 @@ fn value_column(domain: &DomainDescriptor) -> ColumnDescriptor {
 }
 
 /// The condition of a domain's constraint.
-pub fn domain_clause(view: &View, domain: &DomainDescriptor, check: &DomainCheck, pretty: bool) -> String {
+pub(crate) fn domain_clause(view: &View, domain: &DomainDescriptor, check: &DomainCheck, pretty: bool) -> String {
     let columns = [value_column(domain)];
     with_value_shouted(&view.print(&columns, pretty, |printer| printer.expression(&check.expression)))
 }
@@ -497,7 +489,7 @@ pub fn constraints(cx: &Cx<'_>) -> Vec<Row> {
 }
 
 /// What stands after `CONSTRAINT name` for a constraint of a domain.
-pub fn constraint_definition(view: &View, oid: Oid, pretty: bool) -> Option<String> {
+pub(crate) fn constraint_definition(view: &View, oid: Oid, pretty: bool) -> Option<String> {
     let (domain, check) = view.domains().find_map(|(_, domain)| Some((domain, domain.checks.iter().find(|c| c.oid == oid)?)))?;
     let invalid = if check.validated { "" } else { " NOT VALID" };
     Some(format!("CHECK ({}){invalid}", domain_clause(view, domain, check, pretty)))

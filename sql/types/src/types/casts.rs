@@ -108,11 +108,11 @@ pub fn find_cast(from: DataType, to: DataType, context: CastContext) -> Option<C
     if from == to {
         return cast(CastMethod::Relabel);
     }
-    if let Some((least, method)) = table(from, to).filter(|_| other::is_cast_active(from, to)) {
+    if let Some((least, method)) = table(from, to) {
         return if context >= least { cast(method) } else { None };
     }
     if is_between_bytes_and_integer(from, to) {
-        return cast(CastMethod::Function).filter(|_| context == CastContext::Explicit && super::own::has_values_of_18());
+        return cast(CastMethod::Function).filter(|_| context == CastContext::Explicit);
     }
     if from == DataType::UNKNOWN {
         return cast(CastMethod::InOut);

@@ -71,7 +71,7 @@ impl DataType {
     /// `earth`, the domain of the extension `earthdistance`. The catalog's counter never gives out its number.
     pub const EARTH: DataType = DataType((OwnKind::Domain.bits() << KIND_SHIFT) | 14_015);
     /// `earth[]`
-    pub const EARTH_ARRAY: DataType = DataType(DataType::EARTH.0 | ARRAY);
+    pub(crate) const EARTH_ARRAY: DataType = DataType(DataType::EARTH.0 | ARRAY);
 
     /// The type of a kind with this number; None when the numbers are used up.
     pub fn own(kind: OwnKind, number: u32) -> Option<DataType> {
@@ -234,10 +234,6 @@ pub trait KnowsTypes: Send + Sync {
     fn citext_folding(&self) -> CaseFolding {
         CaseFolding::Full
     }
-    /// Whether every node knows infinite intervals and the casts between `bytea` and integers.
-    fn has_values_of_18(&self) -> bool {
-        true
-    }
     /// The name of a user's collation as SQL writes it, with its schema if that is not in the search path.
     fn collation_name(&self, _name: &str) -> Option<String> {
         None
@@ -245,10 +241,6 @@ pub trait KnowsTypes: Send + Sync {
     /// The collation of a field of a composite type or a row type, unless it is the default one of `text`.
     fn field_collation(&self, _row: DataType, _field: &str) -> Option<String> {
         None
-    }
-    /// Whether every node can read the values that begin with cluster version 8.
-    fn allows_newer_values(&self) -> bool {
-        true
     }
     /// The name of a user's function as SQL writes it, with its schema unless the name alone finds it.
     fn routine_name(&self, _routine: u32) -> Option<String> {
@@ -346,11 +338,6 @@ pub fn seen() -> Option<Arc<dyn KnowsTypes>> {
 /// Whether the database of the running statement has created an extension.
 pub fn has_extension(extension: &str) -> bool {
     seen().is_some_and(|catalog| catalog.extension_schema(extension).is_some())
-}
-
-/// See [`KnowsTypes::has_values_of_18`].
-pub fn has_values_of_18() -> bool {
-    seen().is_none_or(|catalog| catalog.has_values_of_18())
 }
 
 /// Takes what the running statement sees along to another thread.

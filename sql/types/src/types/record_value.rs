@@ -42,10 +42,7 @@ impl Record {
             let has_blank = matches!(&values[*at], Datum::Text(text) if text.ends_with(' '));
             has_blank && attributes.get(*at).and_then(Option::as_ref).is_some_and(Attribute::is_unsized_bpchar)
         };
-        let mut padded: Vec<usize> = (0..values.len()).filter(is_padded).collect();
-        if !padded.is_empty() && own::seen().is_some_and(|catalog| !catalog.allows_newer_values()) {
-            padded.clear();
-        }
+        let padded: Vec<usize> = (0..values.len()).filter(is_padded).collect();
         Record::with_blank_padded(values, padded)
     }
 
@@ -96,7 +93,7 @@ impl Record {
     }
 
     /// The same values without names and types, as a composite type holds them.
-    pub fn undescribed(self) -> Record {
+    pub(crate) fn undescribed(self) -> Record {
         if self.is_described() { Record::from(&self[..]) } else { self }
     }
 

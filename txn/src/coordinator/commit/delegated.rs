@@ -46,9 +46,6 @@ impl Txn {
 
     /// C3 for the reads that `delegate` will not validate. Returns the others.
     pub(super) async fn validate_before_intents(&mut self, delegate: Option<NodeId>, at: Timestamp) -> Result<Option<Delegation>, KvError> {
-        if self.presumed.is_some() {
-            Box::pin(self.confirm_now()).await?;
-        }
         if !self.packed.is_empty() {
             Box::pin(self.validate_packed(at)).await?;
         }

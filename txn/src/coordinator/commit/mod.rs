@@ -11,8 +11,8 @@
 //!
 //!   one_phase                                intents, then finish               progress: what is known meanwhile
 //! ```
-//! **Reads in other ranges** are validated before a one-phase commit. Two kinds can be looked at on the way instead: the schema that a statement has
-//! presumed (`optimistic_check`), and rows that it has guessed (`optimistic_read`). If the node that leads the writes' range also leads the ranges of these reads, it
+//! **Reads in other ranges** are validated before a one-phase commit. Rows that a statement has guessed (`optimistic_read`)
+//! can be validated on the way instead. If the node that leads the writes' range also leads the ranges of these reads, it
 //! validates them first, and the whole commit is one trip. It is the same validation in the same order, at another place.
 //!
 //! If all writes lie in one other region, a node there validates and then writes (`delegated`).
@@ -60,12 +60,10 @@ struct Commit<'w> {
     writes: &'w [Write],
     /// Where the record stands.
     anchor: &'w Key,
-    /// Intents of a bulk load are there already, too many to list: the record alone commits.
+    /// Intents of a bulk load are there already, too many to list: the record alone commits, and can refuse pushes.
     after_bulk_load: bool,
     /// The keys differ in their confinement, so the record lists none of them and commits alone.
     is_detached: bool,
-    /// They are spilled intents, so the record can refuse pushes.
-    has_spilled: bool,
     /// More is written than one proposal carries.
     large: bool,
     /// The highest timestamp of an intent of the bulk load.
@@ -102,7 +100,6 @@ impl Txn {
             anchor: &anchor,
             after_bulk_load: bulk.is_some(),
             is_detached,
-            has_spilled: bulk.as_ref().is_some_and(|bulk| bulk.spilled.is_some()),
             large: bytes > self.gateway.config.proposal_bytes_max,
             highest: bulk.as_ref().map_or(Timestamp::ZERO, |b| b.highest),
         };
@@ -193,9 +190,6 @@ impl Txn {
 
     /// Nothing was written; what was locked must still be as it was (C3).
     pub(super) async fn commit_without_writes(&mut self) -> Result<Timestamp, KvError> {
-        if self.presumed.is_some() && !Box::pin(self.confirm_now()).await? {
-            return Err(RetryCause::ReadChanged.at(Key::new()));
-        }
         if self.guessed > 0 || self.reads.any_locked() {
             let at = self.read_ts.max(self.reads.newest_locked());
             if !self.is_strict() {
@@ -285,8 +279,8 @@ impl Txn {
                     at = to;
                     // C12: the closed timestamp would overtake a record that stays pending during a long validation.
                     let is_overtaken =
-                        !commit.has_spilled && pushes == 1 && commit.is_by_record() && router.all_know(Version::LARGE_CLUSTERS);
-                    if commit.has_spilled && pushes == 0 || is_overtaken {
+                        !commit.after_bulk_load && pushes == 1 && commit.is_by_record() && router.all_know(Version::LARGE_CLUSTERS);
+                    if commit.after_bulk_load && pushes == 0 || is_overtaken {
                         at = Box::pin(self.begin_validation(anchor, to)).await?;
                     } else if pushes > 0 {
                         at = at.max(self.gateway.clock.now().latest.plus(AIM_AHEAD * (1 << pushes.min(6))));

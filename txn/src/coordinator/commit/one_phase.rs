@@ -30,12 +30,8 @@ impl Txn {
         // What was locked can mostly be written only above the hint. If there is nothing to validate but what the transaction relies on, it is cheaper to look at that up to
         // the hint than to be pushed and come back. Plain reads hold the more surely the lower the commit.
         let at = if self.reads.any_plain() { at } else { at.max(self.hint) };
-        // What was only presumed is looked at on the way, if it lies there; else its answer is as good as here.
         let router = self.gateway.router.clone();
         let surely_first = *on_the_way && !progress.is_ambiguous();
-        if self.presumed.as_ref().is_some_and(|presumed| !surely_first || !router.is_on_the_way(route, &presumed.key)) {
-            Box::pin(self.confirm_now()).await?;
-        }
         // If only the schema was read elsewhere, it is mostly known to hold until now. Readers of the written rows then cost no second round.
         let is_bounded = self.reads.relies_on_any() && !self.reads.any_outside(&route.span) && router.all_know(Version::SPILLED_WRITES);
         if is_bounded {

@@ -26,13 +26,11 @@ impl LockCover {
 }
 
 impl LockStack {
-    pub(super) async fn commit_covered(&mut self, txn: &mut Txn, unlocked: bool) -> Result<Timestamp, KvError> {
+    pub(super) async fn commit_covered(&mut self, txn: &mut Txn) -> Result<Timestamp, KvError> {
         let gateway = self.gateway.clone();
         let Some(watched) = gateway.object_locks.watched.get() else { return txn.commit().await };
         let cover = if !self.is_active() {
             LockCover::before_leases(watched)
-        } else if unlocked {
-            return Err(lease_lost());
         } else {
             // A commit without writes validates nothing, so the lease itself must show that the locks were held until now.
             if !txn.has_writes() || gateway.object_locks.state.read().members.serving().is_none() {

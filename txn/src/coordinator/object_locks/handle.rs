@@ -255,8 +255,8 @@ impl LockStack {
         }
     }
 
-    pub(crate) fn commit<'a>(&'a mut self, txn: &'a mut Txn, unlocked: bool) -> BoxFuture<'a, Result<Timestamp, KvError>> {
-        Box::pin(self.commit_covered(txn, unlocked))
+    pub(crate) fn commit<'a>(&'a mut self, txn: &'a mut Txn) -> BoxFuture<'a, Result<Timestamp, KvError>> {
+        Box::pin(self.commit_covered(txn))
     }
 }
 

@@ -9,18 +9,13 @@ use crate::coordinator::Txn;
 
 /// The locks of one transaction, as a stack. Dropping the value releases them.
 ///
-/// The default value belongs to no gateway: it is never active and takes no locks.
+/// The default value belongs to no gateway: it takes no locks.
 #[derive(Debug, Default)]
 pub struct ObjectLocks(Option<Box<LockStack>>);
 
 impl ObjectLocks {
     pub(crate) fn new(holder: LockStack) -> Self {
         ObjectLocks(Some(Box::new(holder)))
-    }
-
-    /// Whether the cluster's version allows strong locks. Until then weak locks conflict with nothing.
-    pub fn is_active(&self) -> bool {
-        self.0.as_ref().is_some_and(|holder| holder.is_active())
     }
 
     /// The number of locks held: a mark for [`ObjectLocks::release_to`].
@@ -86,14 +81,11 @@ impl ObjectLocks {
 
     /// Commits `txn` under these locks. They stay until they are released.
     ///
-    /// `unlocked`: the transaction began before the cluster's version allowed strong locks, and has done work that needs them. It cannot commit after
-    /// the switch.
-    ///
     /// # Errors
     /// Those of [`Txn::commit`], and [`KvError::Retry`] if the locks were lost.
-    pub async fn commit(&mut self, txn: &mut Txn, unlocked: bool) -> Result<Timestamp, KvError> {
+    pub async fn commit(&mut self, txn: &mut Txn) -> Result<Timestamp, KvError> {
         match &mut self.0 {
-            Some(holder) if holder.count() > 0 || unlocked => holder.commit(txn, unlocked).await,
+            Some(holder) if holder.count() > 0 => holder.commit(txn).await,
             _ => txn.commit().await,
         }
     }

@@ -32,7 +32,7 @@ pub(in crate::coordinator) enum Question {
     Holders(Vec<AttemptId>),
     /// Answered with [`Answer::Notifications`].
     Notifications(notifications::Request),
-    /// Answered with [`Answer::OpenIds`]. Only from [`crate::api::OPEN_IDS`] on.
+    /// Answered with [`Answer::OpenIds`].
     OpenIds(transaction_ids::Request),
 }
 

@@ -44,23 +44,14 @@ impl CatalogStore {
         .await
     }
 
-    /// Leaves the rows of a restore to the garbage job, unless its database has been published.
-    pub async fn abandon_database_restore(&self, restore: &DatabaseRestore) -> Result<()> {
-        self.discard_noted(restore.job_home.unwrap_or(self.home), Some(restore.storage_ids())).await
-    }
-
-    /// The same for a plan of [`CatalogStore::plan_restore_job`]. It needs no access to the backup.
+    /// Leaves the rows of a restore of [`CatalogStore::plan_restore_job`] to the garbage job, unless its database has been published.
     pub async fn abandon_restore_job(&self, first_oid: Oid) -> Result<()> {
-        self.discard_noted(Home::of_restore(first_oid), None).await
-    }
-
-    /// Discards the storage that is noted at `home`: all of it, or that with these ascending ids.
-    async fn discard_noted(&self, home: Home, storage_ids: Option<Vec<Oid>>) -> Result<()> {
+        let home = Home::of_restore(first_oid);
         self.internal(|txn| {
-            let (storage_ids, mut noted) = (storage_ids.clone(), Vec::new());
+            let mut noted = Vec::new();
             Box::pin(async move {
                 each_row(txn, &home.own_prefix(), |key, _| {
-                    noted.extend(oid_at_end(key).filter(|id| storage_ids.as_ref().is_none_or(|ids| ids.binary_search(id).is_ok())));
+                    noted.extend(oid_at_end(key));
                     Ok(())
                 })
                 .await?;
@@ -121,7 +112,7 @@ impl CatalogStore {
         restore.other_rows.iter().try_for_each(|(key, value)| txn.put(key.clone(), value.clone(), Expect::AsRead))?;
         restore.storage_ids().into_iter().try_for_each(|id| txn.delete(restore.job_home.unwrap_or(self.home).note(id)))?;
         let sealed = changes.seal(txn, LockWait::Block(None)).await?;
-        locks.commit(txn, false).await?;
+        locks.commit(txn).await?;
         sealed.into_iter().for_each(|committed| self.adopt(committed));
         Ok(())
     }

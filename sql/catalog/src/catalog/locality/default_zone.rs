@@ -1,13 +1,11 @@
 //! The zone of `RANGE default`. It is a row beside the placement of tables, and nodes apply it to whatever those leave open.
 
-use meridian_storage::Version;
-use meridian_storage::grown::TooEarly;
 use meridian_txn::Txn;
 use meridian_txn::api::span_config::{SpanConfig, default_zone_key};
 use meridian_txn::api::{Columns, Expect, Get, Got, Locking};
 
 use super::Zone;
-use crate::error::{Result, SqlError, SqlState};
+use crate::error::{Result, SqlError};
 
 /// Reads the default zone, with a lock if it is to be changed. It is empty until somebody configures it.
 pub async fn read(txn: &mut Txn, lock: Option<Locking>) -> Result<SpanConfig> {
@@ -20,11 +18,8 @@ pub async fn read(txn: &mut Txn, lock: Option<Locking>) -> Result<SpanConfig> {
     }
 }
 
-/// Replaces the default zone, which `txn` has read. `active`: the cluster's version.
-pub fn write(txn: &mut Txn, zone: &Zone, active: Version) -> Result<()> {
-    if active < Version::LARGE_CLUSTERS {
-        return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, TooEarly { active, needed: Version::LARGE_CLUSTERS }.to_string()));
-    }
+/// Replaces the default zone, which `txn` has read.
+pub fn write(txn: &mut Txn, zone: &Zone) -> Result<()> {
     if zone.global_reads == Some(true) {
         return Err(SqlError::unsupported("global_reads for RANGE default").hint("Set it for a database or a table."));
     }

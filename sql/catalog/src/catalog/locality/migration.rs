@@ -24,9 +24,6 @@ impl CatalogStore {
         if self.has_migrated(MIGRATION).await? {
             return Ok(true);
         }
-        if !catalog.forms.allows(large_values::SINCE) {
-            return Ok(false);
-        }
         for relation in catalog.relations.values() {
             let Some(table) = relation.table() else { continue };
             let chunks = index_prefix(table.storage_id, large_values::INDEX);

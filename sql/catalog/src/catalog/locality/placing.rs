@@ -202,8 +202,8 @@ pub fn of_relation(catalog: &CatalogSnapshot, table: Oid) -> Wishes {
     let Some(database) = catalog.databases.get(&relation.database) else { return Wishes::new() };
     let zone = |part: &Part| Some((part.relation, (**catalog.relations.get(&part.relation)?.zone.as_ref()?).clone()));
     let partitions = relation.partitioned.iter().flat_map(|partitioned| parts(&partitioned.division)).filter_map(zone).collect();
-    let has_chunks = catalog.forms.allows(large_values::SINCE) && relation.table().is_some_and(large_values::has_large_columns);
-    of_table_with(relation, database, &partitions, has_chunks, catalog.forms.allows(meridian_storage::Version::LARGE_CLUSTERS))
+    let has_chunks = relation.table().is_some_and(large_values::has_large_columns);
+    of_table_with(relation, database, &partitions, has_chunks)
 }
 
 /// Whether a change of a relation may be one of where a sequence counts.
@@ -315,6 +315,6 @@ fn of_catalog(catalog: &CatalogSnapshot) -> Wishes {
     }
     zone.apply(&mut wishes);
     // With leases a gateway needs no replica for the present, and schema changes need not wait.
-    wishes.closed_ahead = !catalog.forms.allows(meridian_storage::Version::GATEWAY_LEASES);
+    wishes.closed_ahead = false;
     Wishes::from([(table_prefix(CATALOG_STORAGE), wishes)])
 }

@@ -4,13 +4,9 @@
 //!
 //! A new table may name a foreign key that it gets later, as in a dump. The parameter takes effect when the key is added.
 
-use meridian_storage::Version;
-
 use super::parameters::value_of;
 use crate::catalog::descriptor::{ForeignKeyDescriptor, RelationDescriptor};
 
-/// The cluster version from which tables can have a region key or regional sequences.
-pub const SINCE: Version = Version::LARGE_CLUSTERS;
 /// The storage parameter that names the foreign key.
 pub const PARAMETER: &str = "region_from";
 

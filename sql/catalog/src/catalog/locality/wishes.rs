@@ -32,16 +32,15 @@ pub type Wishes = BTreeMap<Vec<u8>, SpanConfig>;
 
 /// What is wished for a table. `partitions`: the zones of those of its partitions that have one.
 pub fn of_table(relation: &RelationDescriptor, database: &DatabaseDescriptor, partitions: &BTreeMap<Oid, Zone>) -> Wishes {
-    of_table_with(relation, database, partitions, false, true)
+    of_table_with(relation, database, partitions, false)
 }
 
-/// The same. `has_chunks`: it may have large values, which stay with their rows. `spreads_global`: the cluster is at version 10.
+/// The same. `has_chunks`: it may have large values, which stay with their rows.
 pub(super) fn of_table_with(
     relation: &RelationDescriptor,
     database: &DatabaseDescriptor,
     partitions: &BTreeMap<Oid, Zone>,
     has_chunks: bool,
-    spreads_global: bool,
 ) -> Wishes {
     let Some(table) = relation.table() else { return Wishes::new() };
     let of_index = |index: &IndexDescriptor| index.zone.is_some();
@@ -65,7 +64,7 @@ pub(super) fn of_table_with(
             None => {}
             Some(TableLocality::Global) => {
                 // Every region depends on it, and its writers wait longer than a round trip anyway.
-                let survives = if spreads_global { regions.most_survivable() } else { regions.survives };
+                let survives = regions.most_survivable();
                 stretches.lay(&prefix, &Zone::at_home(&Regions { survives, ..regions.clone() }, &regions.primary, true));
             }
             Some(TableLocality::ByTable(home)) => {
@@ -118,7 +117,7 @@ pub(crate) fn of_area(database: &DatabaseDescriptor) -> Wishes {
 }
 
 /// What is wished for the rows of sequences, given the zone of each. They lie side by side, so a stretch reaches to the next one that wants something else.
-pub fn of_sequences(zones: BTreeMap<Vec<u8>, Zone>) -> Wishes {
+pub(crate) fn of_sequences(zones: BTreeMap<Vec<u8>, Zone>) -> Wishes {
     let wished = |(start, zone): (Vec<u8>, Zone)| {
         let mut wishes = SpanConfig::default();
         zone.apply(&mut wishes);

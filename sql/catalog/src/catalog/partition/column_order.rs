@@ -12,13 +12,8 @@
 
 use std::collections::BTreeMap;
 
-use meridian_storage::Version;
-
 use super::each_part;
 use crate::catalog::descriptor::*;
-
-/// The cluster version from which on a partition may have a column order of its own.
-pub const COLUMN_ORDER: Version = Version::GATEWAY_LEASES;
 
 impl RelationDescriptor {
     /// The `attnum` of the visible column with this id.

@@ -7,13 +7,8 @@
 //! name the partition ([`crate::catalog::options::ForeignKeyOptions::referenced_partition`]), and only rows with that partition's numbers
 //! are parents.
 
-use meridian_storage::Version;
-
 use crate::catalog::descriptor::{ForeignKeyDescriptor, IndexDescriptor, MARKER, Oid, RelationDescriptor, RelationKind};
 use crate::catalog::snapshot::CatalogSnapshot;
-
-/// The cluster version from which a partition can have a foreign key. Earlier nodes would check it on the rows of all partitions.
-pub const OWN_FOREIGN_KEYS: Version = Version::GATEWAY_LEASES;
 
 impl ForeignKeyDescriptor {
     fn split_name(&self) -> Option<(Oid, &str)> {

@@ -40,10 +40,8 @@ mod shown;
 
 pub use bound_order::{BoundOrder, check_bound_version, compare_values};
 pub use bounds::{compare, conflict, in_order, position, read};
-pub use column_order::{COLUMN_ORDER, column_order, renumber_references, renumbered};
-pub use foreign_key::{
-    OWN_FOREIGN_KEYS, is_covered_by, lineage, referenced_index, referring_relations, usable_indexes, with_referenced_partitions,
-};
+pub use column_order::{column_order, renumber_references, renumbered};
+pub use foreign_key::{is_covered_by, lineage, referenced_index, referring_relations, usable_indexes, with_referenced_partitions};
 pub use route::{collated_key, condition, constraint, route};
 pub use shown::{as_declared, as_table, bound_definition, bound_definition_in, reference_name, with_rows};
 

@@ -16,7 +16,7 @@
 //! * The expressions of a table name its columns by name. They are in the same descriptor, and a rename rewrites them.
 //!
 //! [`named`] gives a definition the present names, for display. [`each_definition`] lists the definitions of a relation.
-//! Nodes of cluster version 7 cannot read pinned text, so it is written only if [`is_active`].
+//! Definitions from before cluster version 8 are unpinned until their migration, and in reads of the past.
 
 pub mod changes;
 mod definitions;
@@ -26,7 +26,6 @@ pub mod user_objects;
 
 use std::ops::ControlFlow;
 
-use meridian_storage::Version;
 use sqlparser::ast::{self, Ident, ObjectName, TableAlias, TableAliasColumnDef, TableFactor, VisitMut};
 
 use super::descriptor::{MARKER, Oid, RelationDescriptor, RelationKind};
@@ -39,14 +38,6 @@ use crate::grammar::CloneTree;
 use crate::grammar::walk;
 use crate::types::DataType;
 pub use definitions::{Definition, definitions, each_definition, has_in_query_or_condition};
-
-/// The cluster version from which definitions are pinned.
-pub const SINCE: Version = Version::GATEWAY_LEASES;
-
-/// Whether every node of the cluster reads pinned definitions.
-pub fn is_active(catalog: &CatalogSnapshot) -> bool {
-    catalog.forms.allows(SINCE)
-}
 
 /// A relation in the FROM of a pinned query: `"@16400".public.t AS x (a "#1", b "#3 alias")`.
 #[derive(Clone, Debug, PartialEq, Eq)]

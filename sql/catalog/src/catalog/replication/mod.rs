@@ -13,7 +13,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use meridian_storage::Version;
 use serde::{Deserialize, Serialize};
 
 pub use self::published::{PublishedTable, is_publishable, published_table, published_tables};
@@ -22,9 +21,6 @@ use super::snapshot::CatalogSnapshot;
 use super::store::{decode, encode};
 use crate::error::{Result, SqlError, SqlState};
 use crate::privileges::StoredSetting;
-
-/// The cluster version from which there is logical replication.
-pub const SINCE: Version = meridian_txn::api::BACKUPS;
 
 const SETTING: &str = "@replication";
 

@@ -2,14 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_storage::Version;
-
 use super::{Definitions, Publication, is_publishable};
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
 use crate::catalog::snapshot::CatalogSnapshot;
-
-/// The cluster version from which writers record changes.
-pub const SINCE: Version = Version::LARGE_CLUSTERS;
 
 /// Tables as `name` or `schema.name`. An empty set stands for all tables.
 pub type TableNames = BTreeSet<String>;

@@ -13,7 +13,7 @@
 //! | `span(1, 2)` | `"@805322770"(1, 2)` | `span(1, 2)` |
 //!
 //! The ordinary binder reads all of these: `"@…"` is a type like any other ([`super::syntax`]), enums read positions as well as labels, and
-//! `regclass` reads an OID. Before [`crate::catalog::pinned::SINCE`], only users' types and the values of dates and times are stored so.
+//! `regclass` reads an OID. An unpinned definition has only users' types and the values of dates and times in this form.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -170,7 +170,7 @@ pub fn is_read_by_settings(ty: DataType) -> bool {
     matches!(part, DataType::TIMESTAMPTZ | DataType::TIMESTAMP | DataType::DATE | DataType::TIME | DataType::TIMETZ | DataType::INTERVAL)
 }
 
-/// Rewrites syntax that was bound, and whose `literals` were read as these values, in the form that cluster version 7 reads.
+/// Rewrites syntax that was bound, and whose `literals` were read as these values, in the unpinned form.
 pub fn store(tree: &mut impl VisitMut, literals: &[TypedLiteral]) {
     Literals::new(literals, neutral_session(), false).rewrite(tree);
 }
@@ -407,7 +407,7 @@ fn date_type(data_type: &ast::DataType) -> Option<DataType> {
 }
 
 /// Whether the text of a value of this type can depend on the settings of the session that prints it.
-pub fn is_printed_by_settings(ty: DataType) -> bool {
+pub(crate) fn is_printed_by_settings(ty: DataType) -> bool {
     ty.is_own() || is_read_by_settings(ty) || ty.element().unwrap_or(ty) == DataType::BYTEA
 }
 

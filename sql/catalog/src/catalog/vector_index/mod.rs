@@ -17,8 +17,6 @@ mod train;
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use meridian_storage::Version;
-
 pub use self::codebook::{Codebook, ListScorer};
 pub use self::stored::is_codebook;
 pub use self::train::Sample;
@@ -28,8 +26,6 @@ use super::snapshot::CatalogSnapshot;
 use crate::types::other::vector::distance::norm;
 use crate::types::{Datum, Other};
 
-/// The cluster version from which an index can have a codebook.
-pub const SINCE: Version = Version::SPILLED_WRITES;
 /// Dimensions of an indexed column.
 pub const DIMENSIONS_MAX: usize = 4096;
 /// Below this many vectors an index has no centroids, because an exact search is as fast.

@@ -8,7 +8,7 @@ use sqlparser::ast;
 use super::DdlRun;
 use super::names::display;
 use crate::catalog::descriptor::Oid;
-use crate::catalog::event_trigger::{self, DdlEvent, EventTrigger, is_command_tag};
+use crate::catalog::event_trigger::{DdlEvent, EventTrigger, is_command_tag};
 use crate::catalog::routine::EVENT_TRIGGER;
 use crate::catalog::store::Descriptor;
 use crate::catalog::trigger::TriggerFiring;
@@ -55,9 +55,6 @@ impl DdlRun<'_> {
                 if !self.rights().is_superuser() {
                     let error = refused(format!("permission denied to create event trigger \"{name}\""));
                     return Err(error.hint("Must be superuser to create an event trigger."));
-                }
-                if !self.catalog().forms.allows(event_trigger::SINCE) {
-                    return Err(SqlError::unsupported("an event trigger before the cluster's upgrade is complete"));
                 }
                 let event = event_named(event)?;
                 let tags = checked_tags(event, filters)?;

@@ -14,9 +14,9 @@ use super::referenced::Relocation;
 use super::settle::{is_declared, is_own};
 use super::{must_be_empty, must_have_partition_key, next_number, window_on};
 use crate::catalog::descriptor::*;
-use crate::catalog::options::{ForeignKeyOptions, SQL_OF_18};
+use crate::catalog::options::ForeignKeyOptions;
 use crate::catalog::partition::{
-    COLUMN_ORDER, as_declared, as_table, column_order, condition, constraint, division, is_covered_by, lineage, parts, reference_name,
+    as_declared, as_table, column_order, condition, constraint, division, is_covered_by, lineage, parts, reference_name,
     renumber_references, renumbered,
 };
 use crate::ddl::column::{expression_column, forget_unused_expressions};
@@ -42,9 +42,6 @@ impl DdlRun<'_> {
         }
         let whole = if parent.id == table.id { as_declared(&table) } else { as_table(&parent, &table).unwrap_or_else(|| table.clone()) };
         let columns = fitting_columns(&whole, &child)?;
-        if !self.catalog().forms.allows(COLUMN_ORDER) {
-            must_have_same_order(&whole, &child)?;
-        }
         let child_keys = child.table().into_iter().flat_map(|own| &own.columns).filter(|column| column.partition_key);
         child_keys.filter_map(|key| key.generated.as_deref()).try_for_each(|text| self.must_route_under_collations(&table, text))?;
         let bound = self.bound(&table, parent.id, &child.name, bound)?;
@@ -92,9 +89,6 @@ impl DdlRun<'_> {
         if child.locality.is_some() {
             return Err(SqlError::unsupported("ATTACH PARTITION of a table with a locality"));
         }
-        if own.indexes.iter().any(|index| index.exclusion.is_some()) && !self.catalog().forms.allows(SQL_OF_18) {
-            return Err(SqlError::unsupported("ATTACH PARTITION of a table with an exclusion constraint"));
-        }
         refuse_own_identity(child)?;
         for referring in own.referenced_by.iter().filter_map(|by| self.catalog().relations.get(by)) {
             let keys = referring.table().into_iter().flat_map(|table| &table.foreign_keys);
@@ -140,7 +134,6 @@ impl DdlRun<'_> {
                 return Err(SqlError::new(SqlState::INVALID_OBJECT_DEFINITION, message));
             }
             if key.partition().is_some() || !shown.foreign_keys.iter().any(is_same) {
-                self.must_allow_own_foreign_keys()?;
                 keep_foreign_key(table, child, own, key)?;
             }
         }
@@ -167,7 +160,7 @@ impl DdlRun<'_> {
     }
 
     /// The end of ATTACH PARTITION. `table` has the rows.
-    pub async fn become_partition(&mut self, id: Oid, table: Oid) -> Result<()> {
+    pub(crate) async fn become_partition(&mut self, id: Oid, table: Oid) -> Result<()> {
         let (mut relation, whole) = (self.current(id)?, self.current(table)?);
         let (Some(partitioned), Some(own)) = (&whole.partitioned, whole.table()) else {
             return Err(SqlError::internal("a partition of no table"));
@@ -223,9 +216,7 @@ impl DdlRun<'_> {
     fn move_columns(&mut self, partition: &mut RelationDescriptor, moved: &Moved) -> Result<()> {
         let RelationKind::View(window) = &partition.kind else { return Ok(()) };
         let numbered: Vec<(u32, u32)> = window.columns.iter().map(|c| (partition.attnum(c.id), moved.column(c.id))).collect();
-        if self.catalog().forms.allows(COLUMN_ORDER) {
-            partition.column_order = column_order(&numbered);
-        }
+        partition.column_order = column_order(&numbered);
         if let RelationKind::View(window) = &mut partition.kind {
             window.columns.iter_mut().for_each(|column| column.id = moved.column(column.id));
         }
@@ -339,7 +330,7 @@ impl DdlRun<'_> {
     }
 
     /// The end of DETACH PARTITION.
-    pub fn leave_table(&mut self, id: Oid, copy: Oid) -> Result<()> {
+    pub(crate) fn leave_table(&mut self, id: Oid, copy: Oid) -> Result<()> {
         let mut relation = self.current(id)?;
         let Some(of) = relation.partition.clone() else { return Err(SqlError::internal("a partition that is none")) };
         let table = self.current(of.table)?;
@@ -532,20 +523,6 @@ fn same_key((own, a): InTable<'_, ForeignKeyDescriptor>, (other, b): InTable<'_,
     let rest = |k: &ForeignKeyDescriptor| (k.referenced_table, k.referenced_columns.clone(), k.on_delete, k.on_update, k.match_full);
     let timing = |k: &ForeignKeyDescriptor| (k.deferrable, k.initially_deferred);
     rest(a) == rest(b) && timing(a) == timing(b) && names(own, a.columns.clone()) == names(other, b.columns.clone())
-}
-
-/// Nodes of the previous release would take a partition's columns to be in the order of its table.
-fn must_have_same_order(parent: &RelationDescriptor, child: &RelationDescriptor) -> Result<()> {
-    fn visible(relation: &RelationDescriptor) -> impl Iterator<Item = &String> {
-        relation.table().into_iter().flat_map(|table| &table.columns).filter(|c| !c.hidden).map(|c| &c.name)
-    }
-    if visible(parent).eq(visible(child)) {
-        return Ok(());
-    }
-    let message = format!("table \"{}\" has its columns in another order than \"{}\"", child.name, parent.name);
-    Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message)
-        .detail(format!("A partition can have a column order of its own from cluster version {COLUMN_ORDER} on."))
-        .hint("Finish the upgrade, or create the table with its columns in the order of the partitioned table."))
 }
 
 /// The columns to copy of a table that becomes a partition; it must have those of its parent and no others.

@@ -4,7 +4,7 @@ use super::must_be_empty;
 use crate::catalog::collation::{self, Order};
 use crate::catalog::descriptor::*;
 use crate::catalog::partition::{BoundOrder, check_bound_version, compare, condition, has_collated_keys, in_order};
-use crate::catalog::{pinned, sort_keys};
+use crate::catalog::sort_keys;
 use crate::ddl::DdlRun;
 use crate::ddl::names::quote;
 use crate::error::{Result, SqlError, SqlState};
@@ -30,8 +30,7 @@ impl DdlRun<'_> {
         if division.by != PartitionBy::Range {
             return Ok(None);
         }
-        let routes_under_collations =
-            if table.column(PARTITION_NUMBER).is_some() { has_collated_keys(table) } else { pinned::is_active(self.catalog()) };
+        let routes_under_collations = table.column(PARTITION_NUMBER).is_none() || has_collated_keys(table);
         if !routes_under_collations && orders.next().is_some() {
             return Err(partitioned_too_early());
         }

@@ -1,23 +1,13 @@
 //! Schema changes of the foreign keys that only one partition has. How they are stored: `catalog::partition::foreign_key`.
 
 use crate::catalog::descriptor::*;
-use crate::catalog::partition::{OWN_FOREIGN_KEYS, lineage};
+use crate::catalog::partition::lineage;
 use crate::ddl::DdlRun;
 use crate::ddl::constraint::constraint_names;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::AlterAction;
 
 impl DdlRun<'_> {
-    /// `0A000` while the cluster has nodes that do not know such keys.
-    pub(in crate::ddl) fn must_allow_own_foreign_keys(&self) -> Result<()> {
-        if self.catalog().forms.allows(OWN_FOREIGN_KEYS) {
-            return Ok(());
-        }
-        Err(SqlError::unsupported("a foreign key that only a partition has")
-            .detail(format!("A partition can have one from cluster version {OWN_FOREIGN_KEYS} on."))
-            .hint("Finish the upgrade, or create the foreign key on the partitioned table."))
-    }
-
     /// Carries out an action if it names a foreign key that only this partition has, and answers whether it did.
     pub(super) async fn alter_own_foreign_key(&mut self, partition: &RelationDescriptor, action: &AlterAction) -> Result<bool> {
         let (AlterAction::DropConstraint { name, .. }

@@ -4,7 +4,6 @@
 //! column then has the table's identity and default, and owns no sequence.
 
 use crate::catalog::descriptor::*;
-use crate::catalog::options::SQL_OF_18;
 use crate::ddl::DdlRun;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{AlterAction, ColumnChange};
@@ -30,7 +29,7 @@ pub(super) fn refuse_own_identity(child: &RelationDescriptor) -> Result<()> {
 impl DdlRun<'_> {
     /// Brings the shared identities of a partition's columns up to date with those of its table.
     pub(super) fn follow_identities(&self, table: &TableDescriptor, columns: &mut [ColumnDescriptor]) {
-        let shares = Release::is_18() && self.catalog().forms.allows(SQL_OF_18);
+        let shares = Release::is_18();
         for own in columns {
             let Some(column) = table.column(own.id) else { continue };
             if is_shared(own) || shares && column.identity.is_some() && own.default.is_none() {

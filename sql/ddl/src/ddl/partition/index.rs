@@ -8,7 +8,6 @@ use sqlparser::ast;
 use super::attach::{keep_index, same_index};
 use super::settle::is_own;
 use crate::catalog::descriptor::*;
-use crate::catalog::options::SQL_OF_18;
 use crate::catalog::partition::{as_table, division, has_index, parts};
 use crate::ddl::column::forget_unused_expressions;
 use crate::ddl::names::display;
@@ -130,9 +129,6 @@ impl DdlRun<'_> {
         }
         if kept.exclusion.is_none() {
             return Err(SqlError::unsupported("a DEFERRABLE constraint that only a partition has"));
-        }
-        if !self.catalog().forms.allows(SQL_OF_18) {
-            return Err(SqlError::unsupported("an exclusion constraint that only a partition has"));
         }
         if let Rule::TemporalKey(key) = &constraint.rule {
             self.refuse_empty_periods(partition, key);

@@ -8,7 +8,6 @@ use super::bound_order::set_bound_order;
 use crate::catalog::descriptor::*;
 use crate::catalog::names::columns_used;
 use crate::catalog::partition::{has_collated_keys, has_index, number_name};
-use crate::catalog::pinned;
 use crate::ddl::DdlRun;
 use crate::ddl::column::{expression_column, plain_column};
 use crate::ddl::index::operator_class;
@@ -27,7 +26,7 @@ impl DdlRun<'_> {
         let mut number = plain_column(number_name(), DataType::INT4, NO_TYPMOD);
         (number.id, number.hidden, number.generated) = (PARTITION_NUMBER, true, Some("NULL::integer".into()));
         // See `has_collated_keys`.
-        number.collation = pinned::is_active(self.catalog()).then(|| "C".into());
+        number.collation = Some("C".into());
         table.columns.insert(0, number);
         let unique = unique_indexes(table);
         relation.partitioned = Some(Partitioned { division, next: 1 });
@@ -82,7 +81,7 @@ impl DdlRun<'_> {
             return Ok(());
         };
         let is_new = !table.columns.iter().any(|column| column.partition_key && column.generated.as_deref() == Some(text));
-        if is_new && pinned::is_active(self.catalog()) && self.analyzer.collation_effect(self.catalog(), table, text)?.changes_value {
+        if is_new && self.analyzer.collation_effect(self.catalog(), table, text)?.changes_value {
             let what = "a partition key that depends on a collation, in a table that was partitioned before cluster version 8";
             return Err(SqlError::unsupported(what).hint("Copy the rows into a new partitioned table."));
         }

@@ -179,10 +179,7 @@ impl DdlRun<'_> {
             Rule::Key(_) | Rule::TemporalKey(_) | Rule::Exclude(_) => Box::pin(self.checked_key_of_partition(partition, constraint)).await,
             Rule::NotNull { .. } => Err(SqlError::internal("a not-null constraint among the others")),
             Rule::Check(expr) | Rule::UnenforcedCheck(expr) => self.add_own_check(partition, constraint, expr).await,
-            Rule::Foreign(key) | Rule::ForeignWith(key, _) => {
-                self.must_allow_own_foreign_keys()?;
-                self.add_foreign_key(partition.id, constraint, key, true).await
-            }
+            Rule::Foreign(key) | Rule::ForeignWith(key, _) => self.add_foreign_key(partition.id, constraint, key, true).await,
             Rule::UsingIndex { .. } => Err(SqlError::unsupported("a constraint USING INDEX that only a partition has")),
         }
     }

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use crate::catalog::descriptor::*;
-use crate::catalog::options::SQL_OF_18;
 use crate::catalog::partition::referenced_index;
 use crate::ddl::DdlRun;
 use crate::error::{Result, SqlError};
@@ -20,11 +19,8 @@ pub(super) struct Relocation<'a> {
 }
 
 impl DdlRun<'_> {
-    /// `0A000` for a foreign key to a partition that cannot be stored or checked.
+    /// `0A000` for a foreign key to a partition that cannot be checked.
     pub(in crate::ddl) fn may_refer_to_partition(&self, has_period: bool) -> Result<()> {
-        if !self.catalog().forms.allows(SQL_OF_18) {
-            return Err(SqlError::unsupported(format!("a foreign key that refers to a partition before cluster version {SQL_OF_18}")));
-        }
         if has_period { Err(SqlError::unsupported("a foreign key with a PERIOD that refers to a partition")) } else { Ok(()) }
     }
 

@@ -30,7 +30,7 @@ impl DdlRun<'_> {
                 self.changes.discard_partition(table.storage_id, index.id, *number);
             }
         }
-        if let Some(table) = table.table().filter(|_| self.catalog().forms.allows(large_values::SINCE)) {
+        if let Some(table) = table.table() {
             for hidden in table.companions().chain([large_values::INDEX]) {
                 numbers.iter().for_each(|number| self.changes.discard_partition(table.storage_id, hidden, *number));
             }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use crate::catalog::descriptor::{ForeignKeyDescriptor, Oid, RelationDescriptor, StorageOption};
 use crate::catalog::locality::parameters::{OF_ROWS, value_of};
-use crate::catalog::locality::region_key::{PARAMETER, SINCE};
+use crate::catalog::locality::region_key::PARAMETER;
 use crate::catalog::locality::regional_sequence::Counters;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::ddl::{DdlRun, Job, quote};
@@ -71,10 +71,6 @@ impl DdlRun<'_> {
     fn settle_parameters(&mut self, table: &RelationDescriptor, old: Option<&RelationDescriptor>) -> Result<()> {
         let is_new = |name: &str| value_of(table, name) != old.and_then(|old| value_of(old, name));
         for name in OF_ROWS.iter().filter(|name| value_of(table, name).is_some()) {
-            if is_new(name) && !self.store.kv().version().allows(SINCE) {
-                let error = SqlError::unsupported(format!("parameter \"{name}\" before the upgrade of the cluster is finished"));
-                return Err(error.hint("Run meridian upgrade finish."));
-            }
             if table.by_row().is_none() && is_new(name) {
                 let error =
                     SqlError::new(SqlState::INVALID_TABLE_DEFINITION, format!("parameter \"{name}\" needs a REGIONAL BY ROW table"));

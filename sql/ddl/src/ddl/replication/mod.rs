@@ -39,13 +39,10 @@ impl DdlRun<'_> {
         match statement {
             ReplicationStatement::Publication { name, is_new, changes } => {
                 self.change_publication(&mut all, name, *is_new, changes).await?;
-                if self.catalog().forms.allows(replication::recording::SINCE) {
-                    all.recording.get_or_insert_default();
-                }
+                all.recording.get_or_insert_default();
             }
             ReplicationStatement::DropPublications(names, if_exists) => self.drop_publications(&mut all, names, *if_exists)?,
             ReplicationStatement::Subscription(name, change) => self.change_subscription(&mut all, name, change).await?,
-            _ => return Err(SqlError::internal("an unknown statement about replication")),
         }
         self.store_replication(&all)
     }
@@ -58,9 +55,6 @@ impl DdlRun<'_> {
     fn store_replication(&mut self, all: &Definitions) -> Result<()> {
         if *all == self.replication()? {
             return Ok(());
-        }
-        if !self.catalog().forms.allows(replication::SINCE) {
-            return Err(SqlError::unsupported("logical replication before the cluster's upgrade is complete"));
         }
         let mut database = self.current_database()?;
         all.store_in(&mut database)?;

@@ -83,7 +83,6 @@ impl DdlRun<'_> {
                 PublicationChange::Options(options) => set_options(&mut publication, options)?,
                 PublicationChange::Rename(name) => publication.name = must_be_new(all, name).map(|()| name.clone())?,
                 PublicationChange::Owner(owner) => self.give_publication(&mut publication, self.role_oid(owner)?)?,
-                _ => return Err(SqlError::internal("an unknown change of a publication")),
             }
         }
         self.check_column_lists(&publication)?;

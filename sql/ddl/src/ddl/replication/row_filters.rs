@@ -75,9 +75,6 @@ impl DdlRun<'_> {
         if change == ListChange::Drop {
             return error(SqlState::SYNTAX_ERROR, "cannot use a WHERE clause when removing a table from a publication");
         }
-        if !self.catalog().forms.allows(row_filter::SINCE) {
-            return Err(SqlError::unsupported("a row filter before the cluster's upgrade is complete"));
-        }
         publication.row_filters.insert(relation.id, self.stored_row_filter(relation, condition)?);
         Ok(())
     }

@@ -1,7 +1,5 @@
 //! ALTER DEFAULT PRIVILEGES, and what new objects begin with.
 
-use meridian_storage::Version;
-
 use super::grant::{privileges, word_of};
 use crate::catalog::descriptor::*;
 use crate::catalog::predefined::DATABASE_OWNER;
@@ -17,10 +15,6 @@ use crate::types::release::Release;
 impl DdlRun<'_> {
     /// What a new object of the current role begins with. `schema`: where it is, 0 for a schema itself.
     pub(in crate::ddl) fn initial_grants(&self, kind: ObjectKind, schema: Oid) -> Grants {
-        if !self.catalog().forms.allows(Version::NEGOTIATED) {
-            // Some node knows no privileges yet: the object is one of that time.
-            return Grants::Everybody;
-        }
         let database = self.catalog().databases.get(&self.database);
         let said = database.and_then(|database| acl::for_new(&database.default_grants, kind, self.role, schema));
         said.map_or(Grants::Standard, Grants::Listed)

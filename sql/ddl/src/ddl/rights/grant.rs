@@ -9,7 +9,6 @@ use sqlparser::ast;
 
 use super::super::names::display;
 use crate::catalog::descriptor::*;
-use crate::catalog::options::SQL_OF_18;
 use crate::catalog::routine::{Routine, RoutineKind};
 use crate::catalog::store::Descriptor;
 use crate::catalog::system;
@@ -96,8 +95,7 @@ impl DdlRun<'_> {
     pub(super) fn all_privileges(&self, kind: ObjectKind, change: &PrivilegeChange) -> Privileges {
         match change.grant {
             false => kind.all_of_any_release(),
-            true if self.catalog().forms.allows(SQL_OF_18) => kind.all_of_any_release().of_release(),
-            true => kind.all(),
+            true => kind.all_of_any_release().of_release(),
         }
     }
 
@@ -116,9 +114,6 @@ impl DdlRun<'_> {
         }
         let (allowed, word) = allowed_on(target);
         let privileges = privileges(&change.privileges, allowed, word)?;
-        if privileges.is_some_and(|asked| asked.has(Privileges::MAINTAIN)) && !self.catalog().forms.allows(SQL_OF_18) {
-            return Err(SqlError::unsupported(format!("MAINTAIN before cluster version {SQL_OF_18}")));
-        }
         let said = Said { change, grantees, privileges, any_relation };
         for object in objects {
             match object {

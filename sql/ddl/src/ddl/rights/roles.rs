@@ -1,7 +1,7 @@
 //! CREATE, ALTER, DROP and RENAME of roles; roles in roles.
 
 use crate::catalog::descriptor::*;
-use crate::catalog::options::{MembershipOptions, SQL_OF_18};
+use crate::catalog::options::MembershipOptions;
 use crate::catalog::store::Descriptor;
 use crate::ddl::{Constant, DdlRun};
 use crate::error::{Result, SqlError, SqlState};
@@ -132,7 +132,7 @@ impl DdlRun<'_> {
                 RoleOption::ConnectionLimit(limit) => role.connection_limit = *limit,
                 RoleOption::Inherit(on) => {
                     // At release 18 the attribute is only the default for later grants.
-                    if Release::is_18() && role.no_inherit == *on && self.catalog().forms.allows(SQL_OF_18) {
+                    if Release::is_18() && role.no_inherit == *on {
                         role.fix_inheritance();
                     }
                     role.no_inherit = !on;

@@ -145,9 +145,6 @@ impl DdlRun<'_> {
         name: &ast::ObjectName,
         parameters: &[ParameterDefinition],
     ) -> Result<Routine> {
-        if !self.catalog().forms.allows(routine::SINCE) {
-            return Err(SqlError::unsupported(format!("a {} before the cluster's upgrade is complete", kind.word())));
-        }
         self.may_create(name, Persistence::Permanent)?;
         let (schema, name) = self.creation_target(name, Persistence::Permanent).await?;
         let options = RoutineOptions {

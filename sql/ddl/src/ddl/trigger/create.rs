@@ -7,8 +7,7 @@ use crate::catalog::descriptor::{Deferrable, Oid, PG_CATALOG_OID, RelationDescri
 use crate::catalog::partition::division;
 use crate::catalog::routine;
 use crate::catalog::trigger::{
-    BuiltinTrigger, RowReference, TRIGGERS, Trigger, TriggerConstraint, TriggerEvent, TriggerFiring, TriggerTiming, row_columns,
-    row_references,
+    BuiltinTrigger, RowReference, Trigger, TriggerConstraint, TriggerEvent, TriggerFiring, TriggerTiming, row_columns, row_references,
 };
 use crate::ddl::DdlRun;
 use crate::ddl::constraint::undefined_column;
@@ -34,10 +33,6 @@ fn wrong_kind<T>(relation: &RelationDescriptor, detail: &str) -> Result<T> {
 
 impl DdlRun<'_> {
     pub(super) async fn create_trigger(&mut self, create: &CreateTrigger) -> Result<()> {
-        if !self.catalog().forms.allows(TRIGGERS) {
-            let error = SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, format!("triggers need cluster version {TRIGGERS}"));
-            return Err(error.hint("Finish the upgrade of the cluster first."));
-        }
         let mut relation = self.relation_with_triggers(&create.table)?;
         self.must_suit_relation(create, &relation)?;
         let referenced = create.constraint.as_ref().and_then(|clause| clause.referenced.as_ref());

@@ -18,7 +18,6 @@ use sqlparser::ast;
 
 use super::DdlRun;
 use super::names::{display, parts};
-use crate::catalog::advice::OPTIONS_SINCE;
 use crate::catalog::descriptor::*;
 use crate::catalog::store::Descriptor;
 use crate::catalog::types::{TypeDescriptor, TypeKind, TypeOptions};
@@ -64,9 +63,9 @@ impl DdlRun<'_> {
             return Ok(());
         }
         let is_temporary = self.catalog().temporary().schema().is_some_and(|schema| schema.id == ty.schema);
-        if is_temporary || !self.catalog().forms.allows(OPTIONS_SINCE) {
+        if is_temporary {
             // The options of a range type are only shown.
-            if is_temporary && !matches!(ty.kind, TypeKind::Range(_)) {
+            if !matches!(ty.kind, TypeKind::Range(_)) {
                 return Err(SqlError::unsupported("a collation in a temporary type"));
             }
             self.no_effect(&format!("the collation or operator class of type \"{}\"", ty.name));

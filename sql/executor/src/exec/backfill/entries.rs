@@ -3,7 +3,6 @@
 use bytes::Bytes;
 use meridian_clock::thresholds::AUTO_FRAGMENT_ROWS;
 use meridian_storage::Key;
-use meridian_txn::api::LockStrength;
 
 use super::sorted::{EntrySorter, SortedEntries};
 use super::{Filling, rows_of};
@@ -44,7 +43,7 @@ fn show_rows_read(rows: u64, cx: &ExecContext<'_>) {
 
 impl<'f> IndexEntries<'f> {
     /// The entries of a sorter that has got all rows.
-    pub fn of_sorter(filling: &'f Filling<'f>, checks: &'f RowChecks, sorter: EntrySorter) -> Result<Self> {
+    pub(crate) fn of_sorter(filling: &'f Filling<'f>, checks: &'f RowChecks, sorter: EntrySorter) -> Result<Self> {
         let (from, total, skipped) = (sorter.from.clone(), sorter.added, sorter.dropped);
         Ok(IndexEntries { filling, checks, source: Source::Sorted(sorter.finish()?), from, last: Key::new(), total, skipped })
     }
@@ -53,16 +52,16 @@ impl<'f> IndexEntries<'f> {
     pub async fn read(
         filling: &'f Filling<'f>,
         checks: &'f RowChecks,
-        (lock, from): (Option<LockStrength>, Key),
+        from: Key,
         progress: Progress<'_>,
         cx: &mut ExecContext<'_>,
     ) -> Result<Self> {
-        let rows = filling.indexed_rows(checks).filter(|_| lock.is_none());
+        let rows = filling.indexed_rows(checks);
         if let Some(build) = rows.as_ref().and_then(|(plan, layout)| DistributedBuild::new(plan, layout.clone(), cx)) {
             // The estimate may be that of an empty table.
             let rows_max = AUTO_FRAGMENT_ROWS.get() as u64;
             if cx.catalog.expected_rows(filling.writer.relation.id).unwrap_or(0) < rows_max
-                && let Some(sorter) = filling.sort_here(checks, (None, from.clone()), rows_max, progress, cx).await?
+                && let Some(sorter) = filling.sort_here(checks, from.clone(), rows_max, progress, cx).await?
             {
                 return Self::of_sorter(filling, checks, sorter);
             }
@@ -74,17 +73,17 @@ impl<'f> IndexEntries<'f> {
             }
             show_rows_read(0, cx);
         }
-        Self::read_here(filling, checks, (lock, from), progress, cx).await
+        Self::read_here(filling, checks, from, progress, cx).await
     }
 
     async fn read_here(
         filling: &'f Filling<'f>,
         checks: &'f RowChecks,
-        rows: (Option<LockStrength>, Key),
+        from: Key,
         progress: Progress<'_>,
         cx: &mut ExecContext<'_>,
     ) -> Result<Self> {
-        let sorter = filling.sort_here(checks, rows, u64::MAX, progress, cx).await?;
+        let sorter = filling.sort_here(checks, from, u64::MAX, progress, cx).await?;
         Self::of_sorter(filling, checks, sorter.ok_or_else(|| crate::error::SqlError::internal("a table has too many rows"))?)
     }
 
@@ -119,7 +118,7 @@ impl<'f> IndexEntries<'f> {
         }
         entries.release().await;
         let from = self.from.clone().max(self.last.clone());
-        self.source = Self::read_here(self.filling, self.checks, (None, from), &mut |_| {}, cx).await?.source;
+        self.source = Self::read_here(self.filling, self.checks, from, &mut |_| {}, cx).await?.source;
         // The last key comes again, so that a duplicate of it is found.
         match &mut self.source {
             Source::Sorted(entries) if !self.last.is_empty() => entries.next().map(drop),
@@ -139,7 +138,7 @@ impl Filling<'_> {
     async fn sort_here(
         &self,
         checks: &RowChecks,
-        (lock, from): (Option<LockStrength>, Key),
+        from: Key,
         rows_max: u64,
         progress: Progress<'_>,
         cx: &mut ExecContext<'_>,
@@ -151,7 +150,7 @@ impl Filling<'_> {
             progress(rows_read);
             rows_read <= rows_max
         };
-        let has_all = self.entries(checks, lock, (&mut sorter, &mut goes_on), cx).await?;
+        let has_all = self.entries(checks, (&mut sorter, &mut goes_on), cx).await?;
         Ok(has_all.then_some(sorter))
     }
 
@@ -163,11 +162,11 @@ impl Filling<'_> {
         }
         let held: Vec<usize> = (0..columns.len()).filter(|at| layout.holds(columns[*at].id)).collect();
         let wire = layout.to_wire(&held)?;
-        let of_held = rows_of(&self.writer.relation, held.iter().map(|at| columns[*at].id).collect(), None).ok()?;
+        let of_held = rows_of(&self.writer.relation, held.iter().map(|at| columns[*at].id).collect()).ok()?;
         if predicate.is_none() && !held.iter().any(|at| columns[*at].index_expression) {
             return Some((of_held, wire));
         }
-        let mut input = rows_of(&self.writer.relation, columns.iter().map(|column| column.id).collect(), None).ok()?;
+        let mut input = rows_of(&self.writer.relation, columns.iter().map(|column| column.id).collect()).ok()?;
         if let Node::Scan(scan) = &mut input.node {
             scan.filter = predicate.cloned();
         }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use meridian_clock::thresholds::{INGEST_FILE_BYTES, INGEST_LOAD_BYTES};
 use meridian_storage::{Key, Span};
-use meridian_txn::api::{Expect, LockStrength};
+use meridian_txn::api::Expect;
 
 use super::Filling;
 use super::entries::IndexEntries;
@@ -18,35 +18,26 @@ use crate::plan::node::RowChecks;
 /// Bytes of one request of intents.
 const INTENT_BATCH_BYTES: usize = 1 << 20;
 
-/// Writes the entries of all rows into an index that only the caller's transaction knows. `lock`: the rows are locked, so that others wait; else the
-/// transaction fails if any has changed when it commits. `keep`: it may read the index itself.
-pub async fn fill_inside(
-    table: &Arc<RelationDescriptor>,
-    index: u32,
-    checks: &RowChecks,
-    lock: bool,
-    keep: bool,
-    cx: &mut ExecContext<'_>,
-) -> Result<()> {
+/// Writes the entries of all rows into an index that only the caller's transaction knows. The caller has locked the table.
+pub async fn fill_inside(table: &Arc<RelationDescriptor>, index: u32, checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
     let filling = Filling::new(table, index)?;
-    let rows = (lock.then_some(LockStrength::Share), Key::new());
-    let mut entries = IndexEntries::read(&filling, checks, rows, &mut |_| {}, cx).await?;
+    let mut entries = IndexEntries::read(&filling, checks, Key::new(), &mut |_| {}, cx).await?;
     let prefix = Key::from(index_prefix(filling.table.storage_id, index));
     let outcome = match cx.txn.can_ingest(&prefix) {
         true => ingest(&mut entries, &prefix, cx).await,
-        false => write(&filling, &mut entries, keep, cx).await,
+        false => write(&filling, &mut entries, cx).await,
     };
     entries.release().await;
     outcome
 }
 
-/// [`fill_inside`] without row locks. `false`: it has written nothing, because the index is large enough to be ingested.
+/// [`fill_inside`] for a small index. `false`: it has written nothing, because the index is large enough to be ingested.
 pub async fn fill_if_small(table: &Arc<RelationDescriptor>, index: u32, checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<bool> {
     let filling = Filling::new(table, index)?;
     let mut sorter = EntrySorter::new(filling.layout().common_prefix().len(), cx);
-    let is_small = filling.entries(checks, None, (&mut sorter, &mut |_, bytes| bytes < INGEST_LOAD_BYTES.get()), cx).await?;
+    let is_small = filling.entries(checks, (&mut sorter, &mut |_, bytes| bytes < INGEST_LOAD_BYTES.get()), cx).await?;
     if is_small {
-        write(&filling, &mut IndexEntries::of_sorter(&filling, checks, sorter)?, true, cx).await?;
+        write(&filling, &mut IndexEntries::of_sorter(&filling, checks, sorter)?, cx).await?;
     }
     Ok(is_small)
 }
@@ -63,7 +54,7 @@ async fn ingest(entries: &mut IndexEntries<'_>, prefix: &Key, cx: &mut ExecConte
     }
 }
 
-async fn write(filling: &Filling<'_>, entries: &mut IndexEntries<'_>, keep: bool, cx: &mut ExecContext<'_>) -> Result<()> {
+async fn write(filling: &Filling<'_>, entries: &mut IndexEntries<'_>, cx: &mut ExecContext<'_>) -> Result<()> {
     let span = Span::prefix(filling.layout().common_prefix().to_vec());
     let mut portion = entries.portion(INTENT_BATCH_BYTES, cx).await?;
     let mut next = entries.portion(INTENT_BATCH_BYTES, cx).await?;
@@ -72,7 +63,7 @@ async fn write(filling: &Filling<'_>, entries: &mut IndexEntries<'_>, keep: bool
     while !portion.is_empty() {
         cx.cancel.go_on().await?;
         if lays {
-            cx.cancel.run(cx.txn.lay(&span, portion, keep)).await?.map_err(kv_error)?;
+            cx.cancel.run(cx.txn.lay(portion)).await?.map_err(kv_error)?;
         } else {
             cx.spill_writes().await?;
             for (key, value) in portion {

@@ -6,10 +6,10 @@
 //! [`fill`] does that online, beside those who change rows. Writers already maintain the index, readers do not use it yet, and nothing is locked.
 //! `meridian_txn`'s `leaseholder::fill` explains why the two cannot disagree: an entry is written only if nobody has touched its key since the snapshot
 //! in which its row was read. In a unique index, the key may have been touched for the sake of another row. The rows of such entries are read once more,
-//! some at a time, in transactions that lock them ([`try_backfill_rows`]). All rows are locked in this way while the cluster has nodes that cannot fill.
+//! some at a time, in transactions that lock them ([`try_backfill_rows`]).
 //!
 //! [`fill_inside`] fills an index in the transaction that makes it. Nobody else maintains that index, so the rows must be the same when the transaction
-//! commits: they are locked, or validated.
+//! commits: the transaction locks the table.
 
 mod centroids;
 mod companions;
@@ -22,11 +22,8 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use meridian_clock::thresholds::{BACKFILL_ROWS, INVERTED_BACKFILL_ROWS};
-use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
 use meridian_txn::api::{Columns, Expect, Get, Got, LockStrength, LockWait, Locking};
-use rustc_hash::FxHashSet;
 
 pub use self::centroids::train_codebook;
 pub use self::companions::{IndexWriters, build_companions};
@@ -46,17 +43,8 @@ use crate::catalog::partition::{holder, index_name};
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::dml::unique_values;
 use crate::plan::expr::Expr;
-use crate::plan::node::{Derived, Extent, Node, OutputColumn, Plan, RowChecks, RowLock, Scan, within_partitions};
+use crate::plan::node::{Derived, Extent, Node, OutputColumn, Plan, RowChecks, Scan, within_partitions};
 use crate::types::Datum;
-
-/// Rows that are indexed under locks, in one transaction.
-#[derive(Clone, Debug)]
-pub enum Chunk {
-    /// The first of those that lie here.
-    Stretch(Span),
-    /// These.
-    Rows(Vec<Key>),
-}
 
 /// Where all rows of a table are that is not co-located.
 pub fn table_span(table: &RelationDescriptor) -> Result<Span> {
@@ -117,7 +105,6 @@ impl<'t> Filling<'t> {
     async fn entries(
         &self,
         checks: &RowChecks,
-        lock: Option<LockStrength>,
         (sorter, goes_on): (&mut EntrySorter, &mut (dyn FnMut(usize, usize) -> bool + Send)),
         cx: &mut ExecContext<'_>,
     ) -> Result<bool> {
@@ -128,7 +115,7 @@ impl<'t> Filling<'t> {
         let (all, calls) = (computed || predicate.is_some(), computes_with_calls(checks));
         let wanted: Vec<usize> = (0..self.table.columns.len()).filter(|at| all || layout.holds(self.table.columns[*at].id)).collect();
         let columns = wanted.iter().map(|at| self.table.columns[*at].id).collect();
-        let plan = rows_of(&self.writer.relation, columns, lock)?;
+        let plan = rows_of(&self.writer.relation, columns)?;
         let Node::Scan(scan) = &plan.node else { return Err(SqlError::internal("no scan")) };
         let mut operator = ScanOperator::new(scan);
         let mut row = vec![Datum::Null; self.table.columns.len()];
@@ -188,7 +175,7 @@ impl<'t> Filling<'t> {
 }
 
 /// A scan of some columns of all rows of a table.
-fn rows_of(relation: &Arc<RelationDescriptor>, columns: Vec<u32>, lock: Option<LockStrength>) -> Result<Plan> {
+fn rows_of(relation: &Arc<RelationDescriptor>, columns: Vec<u32>) -> Result<Plan> {
     let table = table_of(relation)?;
     let column = |id: &u32| {
         let column = table.column(*id)?;
@@ -205,7 +192,7 @@ fn rows_of(relation: &Arc<RelationDescriptor>, columns: Vec<u32>, lock: Option<L
         filter: None,
         limit: None,
         aggregate: None,
-        lock: lock.map(|strength| RowLock { strength, wait: LockWait::Block(None) }),
+        lock: None,
         partitions: None,
         search: None,
         extent: Extent::Whole,
@@ -214,52 +201,24 @@ fn rows_of(relation: &Arc<RelationDescriptor>, columns: Vec<u32>, lock: Option<L
     Ok(Plan { node: Node::Scan(Box::new(scan)), columns: output, rows: 0.0, cost: 0.0, guarantees: None })
 }
 
-/// Reads the first rows of a stretch, and says what is left.
-async fn first_rows(
-    writer: &TableWriter,
-    span: Span,
-    limit_rows: u64,
-    lock: Locking,
-    cx: &mut ExecContext<'_>,
-) -> Result<(Vec<Vec<Datum>>, Option<Span>)> {
-    let (direction, columns, lock) = (Direction::Forward, writer.reader.dependency(), Some(lock));
-    let page = cx.scan(meridian_txn::api::Scan { span, direction, columns, limit_rows, limit_bytes: 0, program: None, lock }).await?;
-    let mut rows = page.rows.iter().map(|(key, value)| writer.decode(key, value)).collect::<Result<Vec<_>>>()?;
-    if let Some(partitioned) = &writer.relation.partitioned {
-        // Rows of partitions that are gone wait for the garbage job.
-        let there: FxHashSet<i32> = partitioned.leaves().into_iter().map(|(number, _)| number).collect();
-        rows.retain(|row| matches!(row.first(), Some(Datum::Int4(number)) if there.contains(number)));
-    }
-    Ok((rows, page.resume))
-}
-
-/// Writes the entries of some rows that a new index does not have yet; answers the stretch that is left, `None` at the end. `23505` if two rows share a unique key.
+/// Writes the entries of some rows that a new index does not have yet. `23505` if two rows share a unique key.
 ///
 /// Rows are locked (`SHARE`): one changed or deleted at the same time would otherwise leave an entry behind that nobody removes.
-pub async fn backfill_chunk(
+pub async fn backfill_rows(
     table: &Arc<RelationDescriptor>,
     index: u32,
     checks: &RowChecks,
-    chunk: Chunk,
+    keys: &[Key],
     cx: &mut ExecContext<'_>,
-) -> Result<Option<Span>> {
+) -> Result<()> {
     let filling = Filling::new(table, index)?;
     let lock = Locking { strength: LockStrength::Share, wait: cx.lock_wait(LockWait::Block(None)) };
-    let (entries, rest) = match chunk {
-        Chunk::Stretch(span) => {
-            let limit = if filling.layout().terms.is_empty() { BACKFILL_ROWS.get() } else { INVERTED_BACKFILL_ROWS.get() };
-            let (rows, rest) = first_rows(&filling.writer, span, limit, lock, cx).await?;
-            (entries_of(&filling, &rows, checks, cx).await?, rest)
-        }
-        Chunk::Rows(keys) => {
-            let got = lock_keys(&keys, lock, cx).await?;
-            (entries_of_answers(&filling, &keys, &got, checks, cx).await?, None)
-        }
-    };
-    write_missing(&filling, entries, cx).await.map(|()| rest)
+    let got = lock_keys(keys, lock, cx).await?;
+    let entries = entries_of_answers(&filling, keys, &got, checks, cx).await?;
+    write_missing(&filling, entries, cx).await
 }
 
-/// [`backfill_chunk`] for rows by key, without a wait while it holds a lock: a writer of the table could be chosen as the victim of that deadlock.
+/// [`backfill_rows`] without a wait while it holds a lock: a writer of the table could be chosen as the victim of that deadlock.
 /// If a row or an entry is busy, it writes nothing and returns that key. It does wait for a single row, so that a busy row is indexed in the end.
 pub async fn try_backfill_rows(
     table: &Arc<RelationDescriptor>,

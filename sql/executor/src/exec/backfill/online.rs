@@ -52,12 +52,12 @@ pub async fn resume_fill(
     cx.cancel.enter().await;
     let filling = Filling::new(table, index)?;
     (state.rows_read, state.entries) = (0, None);
-    let rows = (None, state.from.clone());
+    let from = state.from.clone();
     let mut count_rows = |rows: u64| {
         state.rows_read = rows;
         report(&state);
     };
-    let mut entries = IndexEntries::read(&filling, checks, rows, &mut count_rows, cx).await?;
+    let mut entries = IndexEntries::read(&filling, checks, from, &mut count_rows, cx).await?;
     let outcome = write(&filling, &mut entries, &mut state, report, cx).await;
     entries.release().await;
     outcome?;

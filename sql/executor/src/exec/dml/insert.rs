@@ -103,8 +103,7 @@ impl InsertOperator {
             state.blind = may_write_blind(cx) && state.source_done && state.ahead.len() <= 1;
             if !state.source_done && insert.returning.is_none() && !ask_queries(&insert.checks) && !cx.state.written.tracks(insert.table.id)
             {
-                let alone = cx.state.writes_once && !cx.state.reentry.calls_routines && (cx.autocommit || cx.state.unread);
-                let bulk = BulkWriter::new(&insert.table, Arc::new(insert.checks.clone()), alone)?;
+                let bulk = BulkWriter::new(&insert.table, Arc::new(insert.checks.clone()))?;
                 state.bulk = Some(if cx.state.writes_once { bulk.with_ingestion(cx) } else { bulk });
             }
         }

@@ -18,7 +18,7 @@ use crate::exec::trigger::{self, TableInUse};
 use crate::exec::{value, walk};
 use crate::plan::expr::Expr;
 use crate::plan::node::RowChecks;
-use crate::plan::routine::{is_routine, is_volatile_call};
+use crate::plan::routine::is_volatile_call;
 use crate::types::Datum;
 
 /// Bytes of rows that wait for their unique keys at most.
@@ -48,18 +48,16 @@ struct RowLoader {
 }
 
 impl Loader {
-    /// Begins a load, and fires its BEFORE STATEMENT triggers. `per_row`: the defaults and the condition of the statement. `alone`: it is the whole transaction.
+    /// Begins a load, and fires its BEFORE STATEMENT triggers. `per_row`: the defaults and the condition of the statement.
     pub async fn begin(
         relation: &Arc<RelationDescriptor>,
         checks: Arc<RowChecks>,
         per_row: &[&Expr],
-        alone: bool,
         cx: &mut ExecContext<'_>,
     ) -> Result<Self> {
         let (table, calls_volatile) = (relation.id, calls(per_row, &checks, is_volatile_call) || calls_functions(&checks));
         if !calls_volatile && !relation.triggers.may_fire(TriggerEvent::Insert) {
-            let may_read = calls(per_row, &checks, |expr| matches!(expr, Expr::ExecutorCall { function, .. } if is_routine(function.0)));
-            let bulk = BulkWriter::new(relation, checks, alone && !may_read)?.with_ingestion(cx);
+            let bulk = BulkWriter::new(relation, checks)?.with_ingestion(cx);
             return Ok(Loader { table, method: Method::Bulk(Box::new(bulk)) });
         }
         let stored = if is_view(relation) { None } else { Some(Arc::new(TableWriter::new(relation)?)) };

@@ -154,7 +154,7 @@ impl PageWriter {
             check_constraints(&update.table, &update.checks, new, cx)?;
             buffer.clear();
             primary.put_value(new, &mut buffer);
-            let split = large_values::split_new_row(key, &buffer, &self.writer.large_columns, cx)?;
+            let split = large_values::split_new_row(key, &buffer, &self.writer.large_columns)?;
             if split.is_some_and(|split| !split.chunks.is_empty()) || writing.moves && primary.key(new)? != *key {
                 return Ok(None);
             }

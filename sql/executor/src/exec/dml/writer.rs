@@ -210,7 +210,7 @@ impl TableWriter {
     }
 
     /// A row with its expressions computed: one that was read has none.
-    pub fn with_expressions<'r>(&self, row: &'r [Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<Cow<'r, [Datum]>> {
+    pub(crate) fn with_expressions<'r>(&self, row: &'r [Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<Cow<'r, [Datum]>> {
         let mut row = Cow::Borrowed(row);
         for at in &self.expressions {
             if !matches!(row[*at], Datum::Null) {
@@ -262,8 +262,7 @@ impl TableWriter {
             let key_end = pack.bytes.len();
             layout.put_value(row, &mut pack.bytes);
             if let Some(chunks) = chunks.first_mut().filter(|_| layout.primary)
-                && let Some(split) =
-                    large_values::split_new_row(&pack.bytes[start..key_end], &pack.bytes[key_end..], &self.large_columns, cx)?
+                && let Some(split) = large_values::split_new_row(&pack.bytes[start..key_end], &pack.bytes[key_end..], &self.large_columns)?
             {
                 pack.bytes.splice(key_end.., split.row);
                 split.chunks.iter().for_each(|(key, chunk)| chunks.push(key, chunk));
@@ -278,12 +277,24 @@ impl TableWriter {
 
     /// Those entries of a row before an update that the update may change ([`TableWriter::touched`]). The primary value is left out, since it is always written
     /// anew.
-    pub fn entries_before(&self, row: &[Datum], checks: &RowChecks, touched: &[bool], cx: &mut ExecContext<'_>) -> Result<Vec<Entry>> {
+    pub(crate) fn entries_before(
+        &self,
+        row: &[Datum],
+        checks: &RowChecks,
+        touched: &[bool],
+        cx: &mut ExecContext<'_>,
+    ) -> Result<Vec<Entry>> {
         self.entries_where(row, checks, |at| touched[at], false, cx)
     }
 
     /// The same after the update.
-    pub fn entries_after(&self, row: &[Datum], checks: &RowChecks, touched: &[bool], cx: &mut ExecContext<'_>) -> Result<Vec<Entry>> {
+    pub(crate) fn entries_after(
+        &self,
+        row: &[Datum],
+        checks: &RowChecks,
+        touched: &[bool],
+        cx: &mut ExecContext<'_>,
+    ) -> Result<Vec<Entry>> {
         self.entries_where(row, checks, |at| touched[at], true, cx)
     }
 
@@ -321,7 +332,7 @@ impl TableWriter {
     }
 
     /// Appends the entries that a row, with its expressions computed, has in one index. `primary_value`: with the row itself in the primary one.
-    pub fn put_entries(&self, at: usize, row: &[Datum], primary_value: bool, entries: &mut Vec<Entry>) -> Result<()> {
+    pub(crate) fn put_entries(&self, at: usize, row: &[Datum], primary_value: bool, entries: &mut Vec<Entry>) -> Result<()> {
         let layout = &self.layouts[at];
         if !layout.terms.is_empty() {
             let entry = |key| Entry { layout: at, key, value: Bytes::new(), unique: false };
@@ -334,7 +345,7 @@ impl TableWriter {
     }
 
     /// Notes which of `keys` are taken, without a lock. It leaves out those whose rows other transactions are changing or have changed.
-    pub async fn learn_taken(&self, keys: &[Bytes], known: &mut UniqueKeys, cx: &mut ExecContext<'_>) -> Result<()> {
+    pub(crate) async fn learn_taken(&self, keys: &[Bytes], known: &mut UniqueKeys, cx: &mut ExecContext<'_>) -> Result<()> {
         let look = keys.iter().map(|key| Get { key: key.clone(), columns: Columns::Existence, lock: None }).collect();
         cx.txn.glance(true);
         let seen = cx.get(look).await;
@@ -402,12 +413,12 @@ impl TableWriter {
     }
 
     /// The unique keys that changing `old` into `new` moves to.
-    pub fn moved_keys(old: &[Entry], new: &[Entry]) -> Vec<Bytes> {
+    pub(crate) fn moved_keys(old: &[Entry], new: &[Entry]) -> Vec<Bytes> {
         new.iter().filter(|n| n.unique && !old.iter().any(|o| o.layout == n.layout && o.key == n.key)).map(|n| n.key.clone()).collect()
     }
 
     /// The keys that [`TableWriter::change`] needs in `known`: those moved to, and those that the row gives up or overwrites in an index that is being built.
-    pub fn keys_to_learn(&self, old: &[Entry], new: &[Entry]) -> Vec<Bytes> {
+    pub(crate) fn keys_to_learn(&self, old: &[Entry], new: &[Entry]) -> Vec<Bytes> {
         let mut keys = Self::moved_keys(old, new);
         keys.extend(old.iter().filter(|entry| self.is_building(entry) && !new.contains(entry)).map(|entry| entry.key.clone()));
         keys
@@ -488,7 +499,7 @@ impl TableWriter {
     }
 
     /// Deletes rows with their entries.
-    pub async fn delete_rows(&self, rows: &[&[Datum]], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
+    pub(crate) async fn delete_rows(&self, rows: &[&[Datum]], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
         count_written(self.relation.id, TableAccess::Delete, rows.len(), cx);
         cx.spill_writes().await?;
         self.record_deletes(rows, cx)?;
@@ -513,7 +524,12 @@ impl TableWriter {
     }
 
     /// The same for many rows: of their entries only the keys are needed, which lie in one piece of memory.
-    pub fn remove_rows<'r>(&self, rows: impl Iterator<Item = &'r [Datum]>, checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
+    pub(crate) fn remove_rows<'r>(
+        &self,
+        rows: impl Iterator<Item = &'r [Datum]>,
+        checks: &RowChecks,
+        cx: &mut ExecContext<'_>,
+    ) -> Result<()> {
         let (mut keys, mut ends) = (Vec::new(), Vec::new());
         for row in rows {
             self.visit_keys(row, 0, checks, cx, |_, key| {

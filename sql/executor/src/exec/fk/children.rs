@@ -6,7 +6,7 @@
 use meridian_clock::thresholds::{CHILD_ENTRIES_PER_KEY, CHILD_FILTER_KEYS, CHILD_PAGE_ROWS, DIRECT_ACTION_KEYS};
 use meridian_storage::key::{Key, Span, prefix_end};
 use meridian_storage::mvcc::Direction;
-use meridian_txn::api::{Columns, Get, Got, Isolation, LOCK_CHECKS, LockStrength, LockWait, Locking, Scan as KvScan};
+use meridian_txn::api::{Columns, Get, Got, Isolation, LockStrength, LockWait, Locking, Scan as KvScan};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::equality::Equality;
@@ -27,7 +27,7 @@ use crate::plan::node::{Derived, IndexRange, Node, OutputColumn, Plan, RowLock, 
 use crate::types::{DataType, Datum};
 
 /// Positions of those of `keys` (in child types) that some row of the child refers to, ascending.
-pub async fn referred(key: &ForeignKey, keys: &[Vec<Datum>], cx: &mut ExecContext<'_>) -> Result<Vec<usize>> {
+pub(crate) async fn referred(key: &ForeignKey, keys: &[Vec<Datum>], cx: &mut ExecContext<'_>) -> Result<Vec<usize>> {
     insist(key, cx)?;
     let outer = std::mem::replace(&mut cx.state.written.large.unused, Unused::all(table_of(&key.child)?));
     let found = keys_referred_to(key, keys, cx).await;
@@ -46,9 +46,7 @@ pub(super) fn needs_validation(key: &ForeignKey, cx: &ExecContext<'_>) -> Result
     let parent = cx.relation(key.descriptor()?.referenced_table)?;
     // A snapshot that stays may be older than the child.
     let stays = cx.pace.isolation == Isolation::RepeatableRead;
-    // Before this version a commit does not notice a lost lock.
-    let locks_unchecked = !cx.kv.version().allows(LOCK_CHECKS);
-    Ok(stays || locks_unchecked || cx.txn.has_lock_closed_ahead() || parent.locality == Some(TableLocality::Global))
+    Ok(stays || cx.txn.has_lock_closed_ahead() || parent.locality == Some(TableLocality::Global))
 }
 
 async fn keys_referred_to(key: &ForeignKey, keys: &[Vec<Datum>], cx: &mut ExecContext<'_>) -> Result<Vec<usize>> {
@@ -164,7 +162,7 @@ pub(super) async fn rows_with_placeholders(key: &ForeignKey, keys: &[Vec<Datum>]
 }
 
 /// [`rows`] by some of the foreign key's columns.
-pub async fn rows_by(
+pub(crate) async fn rows_by(
     key: &ForeignKey,
     columns: &[u32],
     keys: &[Vec<Datum>],

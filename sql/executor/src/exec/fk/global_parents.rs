@@ -63,9 +63,7 @@ pub(in crate::exec) fn is_global_parent(relation: &RelationDescriptor) -> bool {
 
 /// Whether a child's writer can lock so many parents at its gateway. REPEATABLE READ neither sees nor validates the present, so it locks the rows.
 pub(super) fn can_lock(count: usize, cx: &mut ExecContext<'_>) -> bool {
-    cx.pace.isolation != Isolation::RepeatableRead
-        && cx.kv.version().allows(Version::LARGE_CLUSTERS)
-        && cx.functions.object_locks().is_some_and(|locks| locks.is_active() && has_room(count, locks))
+    cx.pace.isolation != Isolation::RepeatableRead && cx.functions.object_locks().is_some_and(|locks| has_room(count, locks))
 }
 
 /// Which of the `keys` of a unique index of `table` exist. Their rows stay until the transaction ends. `None`: the caller must lock the rows.
@@ -139,7 +137,7 @@ impl ParentWriter {
     /// Waits for the writers of children of these rows, and makes later ones lock the rows. Returns the rows that `SKIP LOCKED` leaves out.
     ///
     /// Before it waits for one row it locks those in front of it, so that rows are locked in the statement's order.
-    pub async fn exclude_children(self, mut rows: &[Key], cx: &mut ExecContext<'_>) -> Result<FxHashSet<Key>> {
+    pub(crate) async fn exclude_children(self, mut rows: &[Key], cx: &mut ExecContext<'_>) -> Result<FxHashSet<Key>> {
         if self.wait == LockWait::SkipLocked {
             return self.skip_busy(rows.to_vec(), cx).await;
         }
@@ -184,7 +182,7 @@ impl ParentWriter {
     /// Excludes the children of all of `rows`, or of none and returns some rows that have one. `wait`: how to wait for them instead.
     async fn lock_objects(self, rows: &[Key], wait: Option<LockWait>, cx: &mut ExecContext<'_>) -> Result<FxHashSet<Key>> {
         let has_gate = cx.kv.version().allows(Version::EXACT_BULK_LOCKS);
-        let Some(locks) = cx.functions.object_locks().filter(|locks| locks.is_active()) else { return Ok(FxHashSet::default()) };
+        let Some(locks) = cx.functions.object_locks() else { return Ok(FxHashSet::default()) };
         cx.cancel.run(self.lock_objects_in(locks, rows, wait, has_gate)).await?.map_err(kv_error)
     }
 

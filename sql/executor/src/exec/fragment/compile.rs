@@ -191,7 +191,7 @@ struct Compiler<'p, 'c, 'x> {
 
 impl<'p, 'c, 'x> Compiler<'p, 'c, 'x> {
     fn new(largest: &'p Plan, strategy: Strategy, cx: &'c mut ExecContext<'x>) -> Self {
-        Compiler { needs: Needs { active: cx.kv.version(), ..Needs::default() }, cx, largest, strategy, stages: Vec::new() }
+        Compiler { needs: Needs::default(), cx, largest, strategy, stages: Vec::new() }
     }
 
     fn finish(mut self, last: Stage<'p>) -> Compiled<'p> {

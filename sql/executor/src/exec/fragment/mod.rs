@@ -36,7 +36,6 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use meridian_clock::thresholds::{AUTO_FRAGMENT_ROWS, CORE_FRAGMENT_ROWS, EXCHANGE_FRAGMENTS_MIN, FRAGMENT_ROWS, REMOTE_FRAGMENTS};
-use meridian_storage::Version;
 
 use self::compile::{LargeJoins, Role, Source, Strategy};
 pub(super) use self::dispatch::Progress;
@@ -89,7 +88,7 @@ fn setting<'c>(cx: &'c ExecContext<'_>) -> &'c str {
 }
 
 fn has_workers(cx: &ExecContext<'_>) -> bool {
-    cx.kv.version().allows(Version::LARGE_CLUSTERS) && (placement::cores(cx) > 1 || cx.kv.node_count() > REMOTE_FRAGMENTS.get())
+    placement::cores(cx) > 1 || cx.kv.node_count() > REMOTE_FRAGMENTS.get()
 }
 
 /// `None`: the plan runs here. Otherwise, whether it is distributed whatever its estimates say.

@@ -6,7 +6,6 @@ use meridian_storage::row::{ColumnValue, Reference, RowReader, replace_columns};
 use meridian_txn::api::Expect;
 
 use super::{PLACEHOLDER, References, chunks, inline_bytes_max};
-use crate::catalog::large_values::SINCE;
 use crate::error::{Result, SqlError};
 use crate::exec::context::{ExecContext, kv_error};
 
@@ -50,8 +49,8 @@ fn split(key: &[u8], row: &[u8], columns: &[u32], before: &[(u32, Reference)]) -
 
 /// Splits the row of a bulk load. `None`: it stays as it is.
 #[inline]
-pub(in crate::exec) fn split_new_row(key: &[u8], row: &[u8], columns: &[u32], cx: &ExecContext<'_>) -> Result<Option<Split>> {
-    (row.len() > inline_bytes_max() && cx.kv.version().allows(SINCE)).then(|| split(key, row, columns, &[])).transpose()
+pub(in crate::exec) fn split_new_row(key: &[u8], row: &[u8], columns: &[u32]) -> Result<Option<Split>> {
+    (row.len() > inline_bytes_max()).then(|| split(key, row, columns, &[])).transpose()
 }
 
 /// Buffers the changes of chunks for a row that is about to be written, and returns the row to write. `is_new`: no row has its key.
@@ -63,8 +62,7 @@ pub(in crate::exec) fn store(key: &Key, row: Bytes, is_new: bool, columns: &[u32
     }
     // A nested statement may have deleted the row that this one has locked, with its chunks.
     let before = large.locked.remove(key).filter(|_| !is_new).unwrap_or_default();
-    // A row with references was written at that version.
-    if before.is_empty() && !large.has_placeholders && (columns.is_empty() || !cx.kv.version().allows(SINCE)) {
+    if before.is_empty() && !large.has_placeholders && columns.is_empty() {
         return Ok(row);
     }
     let Split { row, chunks, references } = split(key, &row, columns, &before)?;

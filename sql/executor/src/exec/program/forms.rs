@@ -4,11 +4,10 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
-use meridian_storage::{ActiveVersion, Version};
+use meridian_storage::Version;
 use meridian_txn::api::ProgramEvaluator;
 
 use super::tests::{program, table};
-use super::wire::{Needs, pushable};
 use super::*;
 use crate::exec::tests::fixture::{call, col, function};
 use crate::forms::before;
@@ -18,20 +17,14 @@ fn file(name: &str) -> PathBuf {
     Path::new("src/exec/program").join(name)
 }
 
-/// A leaseholder of the release before refuses a program with a function that it does not have.
+/// A leaseholder refuses a program with a function that it does not have.
 #[test]
-fn new_functions_stay_at_the_gateway_until_every_leaseholder_has_them() {
+fn released_functions_keep_their_oids_and_names() {
     let may_travel = all_functions().filter(|f| f.volatility != Volatility::Volatile);
     let now: BTreeSet<String> = may_travel.map(|f| format!("{} {}", f.oid, f.name)).collect();
     let before = before(&file("functions.txt"), &now);
     let gone: Vec<_> = before.difference(&now).collect();
     assert!(gone.is_empty(), "gateways of the release before send programs with these: {gone:?}");
-    let travels = |name: &str, active: Version| {
-        let active = ActiveVersion::new(active);
-        pushable(function(name, &[DataType::TEXT]).0, &mut Needs { active, ..Needs::default() })
-    };
-    assert!(travels("upper", Version::OLDEST) && !travels("hashtext", Version::OLDEST));
-    assert!(travels("hashtext", Version::NEGOTIATED));
 }
 
 /// A program with a bit of everything, with the environment that stable functions need.

@@ -111,7 +111,7 @@ impl ScanProgram {
     pub fn compile(scan: &Scan, layout: &IndexLayout, cx: &mut ExecContext<'_>) -> Result<Option<ScanProgram>> {
         let table = super::context::table_of(&scan.table)?;
         let reader = layout.reader(table, &scan.columns)?;
-        let mut needs = Needs { active: cx.kv.version(), ..Needs::default() };
+        let mut needs = Needs::default();
         let (mut width, mut filter, mut aggregate) = (scan.columns.len(), None, None);
         {
             let mut ecx = cx.eval();
@@ -143,7 +143,7 @@ impl ScanProgram {
     }
 
     /// Datums of an output row.
-    pub fn output_width(&self) -> usize {
+    pub(crate) fn output_width(&self) -> usize {
         self.width as usize
     }
 
@@ -186,7 +186,7 @@ pub(super) fn wire_aggregate(
     }
     for call in calls {
         // An aggregate's own volatility says nothing of its arguments, which are converted one by one.
-        if call.distinct || !call.order.is_empty() || !pushable(call.function.0, needs) || !wire::orders_alike(call.ty, needs) {
+        if call.distinct || !call.order.is_empty() || !pushable(call.function.0, needs) {
             return Ok(None);
         }
         let mut args = Vec::new();
@@ -470,7 +470,7 @@ pub fn decoded(output: &[(Key, Bytes)], width: usize) -> Result<RowBatch> {
 }
 
 /// Partial aggregation at the gateway, for scans whose rows had to come here first.
-pub fn aggregate_here(scan: &Scan, batch: &RowBatch, cx: &mut ExecContext<'_>) -> Result<RowBatch> {
+pub(crate) fn aggregate_here(scan: &Scan, batch: &RowBatch, cx: &mut ExecContext<'_>) -> Result<RowBatch> {
     let Some(partial) = &scan.aggregate else { return Err(SqlError::internal("the scan does not aggregate")) };
     let spec = GroupSpec::new(&partial.groups, &partial.calls, AggregatePhase::Complete)?;
     let mut groups = Groups::new(spec.groups);
@@ -487,7 +487,7 @@ struct WireError {
 }
 
 /// A user error as `txn` carries it.
-pub fn encode_error(error: &SqlError) -> ProgramError {
+pub(crate) fn encode_error(error: &SqlError) -> ProgramError {
     let more = error.more.as_ref();
     let wire = WireError {
         code: error.code.to_string(),
@@ -499,7 +499,7 @@ pub fn encode_error(error: &SqlError) -> ProgramError {
 }
 
 /// The user error again.
-pub fn decode_error(error: &ProgramError) -> SqlError {
+pub(crate) fn decode_error(error: &ProgramError) -> SqlError {
     match postcard::from_bytes::<WireError>(&error.0) {
         Err(_) => SqlError::internal("an error of a scan program cannot be read"),
         Ok(wire) => {

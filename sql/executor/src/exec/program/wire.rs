@@ -4,26 +4,20 @@
 //! travel (subqueries, executor calls, volatile functions, look-ups in the catalog) makes the conversion answer `None`: the expression stays here. But
 //! if such a part has one value for all rows, the gateway computes it and sends that.
 //!
-//! So does what a leaseholder of the release before may not know, until the cluster's active version is there: a function that is not among [`RELEASED_FUNCTIONS`]. A new kind of
-//! expression goes to the end of [`WireExpr`] and asks `Needs::active` in [`to_wire`] likewise.
+//! Leaseholders of the previous release must understand what is sent. So a new function or kind of expression stays here until the cluster's version
+//! has risen, and a new kind goes to the end of [`WireExpr`].
 
-use std::sync::LazyLock;
-
-use meridian_storage::{ActiveVersion, Version};
-use rustc_hash::FxHashSet;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Result, SqlError};
 use crate::exec::eval::{EvalCx, eval};
 use crate::exec::value;
 use crate::functions::records::PLAIN_ROW;
-use crate::functions::registry::is_newer_than_15;
 use crate::functions::{FunctionBody, FunctionDef, Volatility, extension_of};
 use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::walk;
 use crate::plan::weight::is_heavy;
 use crate::types::case::has_ascii_letters;
-use crate::types::ordering::has_key_order;
 use crate::types::other::citext::CaseFolding;
 use crate::types::release::Release;
 use crate::types::{DataType, Datum};
@@ -58,32 +52,17 @@ pub enum WireExpr {
     Field(Box<WireExpr>, u32, DataType),
 }
 
-/// What converting depends on, and what comes out beside the expression.
+/// What a converted expression needs at the leaseholder.
 #[derive(Debug, Default)]
 pub struct Needs {
     /// Stable functions or casts: the session travels along.
     pub session: bool,
-    /// The cluster's active version.
-    pub active: ActiveVersion,
-}
-
-/// The functions that a leaseholder of the release before has, by OID. All others stay at the gateway until the cluster's active version is this release's.
-static RELEASED_FUNCTIONS: LazyLock<FxHashSet<u32>> =
-    LazyLock::new(|| include_str!("functions.txt").lines().filter_map(|line| line.split(' ').next()?.parse().ok()).collect());
-
-/// Whether every leaseholder has the function.
-fn known_everywhere(function: &FunctionDef, active: &ActiveVersion) -> bool {
-    if is_newer_than_15(function.oid) {
-        return active.allows(Version::GATEWAY_LEASES);
-    }
-    // What has no OID cannot be named to a leaseholder.
-    function.oid != 0 && (RELEASED_FUNCTIONS.contains(&function.oid) || active.allows(Version::NEGOTIATED))
 }
 
 /// Whether a function may run at a leaseholder: no state, no catalog.
 pub fn pushable(function: &FunctionDef, needs: &mut Needs) -> bool {
-    // Leaseholders of cluster version 7 lack most helper functions of `information_schema`.
-    if !known_everywhere(function, &needs.active) || function.name.starts_with("_pg_") {
+    // What has no OID cannot be named to a leaseholder, and helper functions of `information_schema` may read the catalog.
+    if function.oid == 0 || function.name.starts_with("_pg_") {
         return false;
     }
     // The conversions between `hstore` and rows need the catalog for the fields' names.
@@ -124,24 +103,6 @@ pub fn pushable(function: &FunctionDef, needs: &mut Needs) -> bool {
                 && !function.args.iter().any(|t| is_catalog_type(*t))
                 && !is_catalog_type(function.returns)
         }
-    }
-}
-
-/// Whether every leaseholder compares values of a type as this node does. Those of cluster version 7 compare their keys.
-pub fn orders_alike(ty: DataType, needs: &Needs) -> bool {
-    needs.active.allows(Version::GATEWAY_LEASES) || has_key_order(ty)
-}
-
-/// The type of the values that the top node of an expression compares.
-fn compared_type(expr: &Expr) -> Option<DataType> {
-    let compares =
-        |function: &FunctionRef| ["_eq", "_ne", "_lt", "_le", "_gt", "_ge", "cmp"].iter().any(|end| function.0.name.ends_with(end));
-    match expr {
-        Expr::Call { function, args, .. } if compares(function) => args.first().map(Expr::ty),
-        Expr::AnyAll { function, left, .. } if compares(function) => Some(left.ty()),
-        Expr::IsDistinct { left, .. } => Some(left.ty()),
-        Expr::MinMax { ty, .. } => Some(*ty),
-        _ => None,
     }
 }
 
@@ -192,7 +153,7 @@ fn is_row_independent(expr: &Expr) -> bool {
 }
 
 /// Converts, replacing what depends on no row by its value. That includes what no leaseholder could compute, such as a look-up in the catalog.
-pub fn to_wire(expr: &Expr, cx: &mut EvalCx<'_>, needs: &mut Needs) -> Result<Option<WireExpr>> {
+pub(crate) fn to_wire(expr: &Expr, cx: &mut EvalCx<'_>, needs: &mut Needs) -> Result<Option<WireExpr>> {
     let session = needs.session;
     if let Some(wire) = convert(expr, cx, needs)? {
         return Ok(Some(wire));
@@ -206,7 +167,7 @@ pub fn to_wire(expr: &Expr, cx: &mut EvalCx<'_>, needs: &mut Needs) -> Result<Op
 }
 
 fn convert(expr: &Expr, cx: &mut EvalCx<'_>, needs: &mut Needs) -> Result<Option<WireExpr>> {
-    if super::text_search::needs_catalog(expr, cx.functions.session) || compared_type(expr).is_some_and(|ty| !orders_alike(ty, needs)) {
+    if super::text_search::needs_catalog(expr, cx.functions.session) {
         return Ok(None);
     }
     // A leaseholder does not know the base type of a domain, and would count the trailing blanks.
@@ -325,7 +286,7 @@ fn is_row(e: &Expr) -> bool {
 }
 
 /// Converts back.
-pub fn from_wire(wire: WireExpr) -> Result<Expr> {
+pub(crate) fn from_wire(wire: WireExpr) -> Result<Expr> {
     let boxed = |e: Box<WireExpr>| from_wire(*e).map(Box::new);
     let many = |es: Vec<WireExpr>| es.into_iter().map(from_wire).collect::<Result<Vec<_>>>();
     Ok(match wire {

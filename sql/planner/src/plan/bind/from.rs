@@ -749,12 +749,6 @@ impl Binder<'_> {
         if self.cte_count != ctes_before {
             super::modify::must_not_write(&rel)?;
         }
-        // Nodes of cluster version 7 could not read a stored definition without the alias.
-        if alias.is_none() && self.recording.is_some() && !crate::catalog::pinned::is_active(self.cx.catalog) {
-            let error = SqlError::new(SqlState::SYNTAX_ERROR, "subquery in FROM must have an alias")
-                .hint("For example, FROM (SELECT ...) [AS] foo.");
-            return Err(self.at(query.span(), error));
-        }
         let (rel, cols) = self.separate_columns(rel, output);
         let kind = RelKind::Subquery;
         let mut entry =

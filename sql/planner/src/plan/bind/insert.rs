@@ -12,7 +12,6 @@ use super::target::Source;
 use super::view_target::{Access, Target, not_updatable};
 use crate::catalog::descriptor::*;
 use crate::catalog::object_locks;
-use crate::catalog::table_locks::Wanted;
 use crate::catalog::trigger::TriggerEvent;
 use crate::error::{Result, SqlError, SqlState};
 use crate::grammar::ast_extensions::Step;
@@ -66,7 +65,6 @@ impl Binder<'_> {
         let TableObject::TableName(name) = &insert.table else { return self.unsupported(insert.span(), "INSERT into this") };
         let target = self.writable(name, Access::Insert).map_err(|e| self.at(name_span(name), e))?;
         target.refuse_computed_defaults()?;
-        self.locked.push(Wanted { cascades: insert.on.is_some(), ..Wanted::changed(target.relation.id) });
         self.lock_targets.extend(target.view_locks().chain([object_locks::Target::written(target.relation.id, true, false)]));
         let Some(table) = target.relation.table().cloned() else { return Err(SqlError::internal("not a table")) };
         // Columns are named as the statement's target shows them, which may be a view.

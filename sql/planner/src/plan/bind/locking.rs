@@ -12,7 +12,6 @@ use sqlparser::ast::{self, Ident};
 use super::Binder;
 use super::scope::{RelEntry, RelKind, RowSource};
 use crate::catalog::object_locks;
-use crate::catalog::table_locks::{Mode, Wanted};
 use crate::error::{Result, SqlError, SqlState};
 use crate::grammar::ast_extensions::{Locking, Strength};
 use crate::plan::logical::{ColSet, LockRel, Rel};
@@ -39,7 +38,7 @@ impl LockingClause {
     }
 
     /// What a query must not do whose rows are locked: they would be no rows of a table.
-    pub fn not_allowed_with<T>(&self, what: &str) -> Result<T> {
+    pub(crate) fn not_allowed_with<T>(&self, what: &str) -> Result<T> {
         self.refuse(&format!("is not allowed with {what}"))
     }
 
@@ -49,7 +48,7 @@ impl LockingClause {
     }
 
     /// The clause over VALUES; one that only passes through on its way to tables finds none there.
-    pub fn over_values(&self) -> Result<()> {
+    pub(crate) fn over_values(&self) -> Result<()> {
         if self.pushed { Ok(()) } else { self.refuse("cannot be applied to VALUES") }
     }
 }
@@ -157,8 +156,8 @@ impl Binder<'_> {
     }
 
     fn lock_tables(&mut self, targets: &[LockRel]) {
-        self.locked.extend(targets.iter().map(|target| Wanted::new(target.table.id, Mode::RowShare)));
-        self.lock_targets.extend(targets.iter().map(|target| object_locks::Target::alone(target.table.id, Mode::RowShare)));
+        self.lock_targets
+            .extend(targets.iter().map(|target| object_locks::Target::alone(target.table.id, meridian_txn::api::LockMode::RowShare)));
     }
 
     /// The rows of an inheritance parent with the locks that the query asks for. `called`: its name in FROM.

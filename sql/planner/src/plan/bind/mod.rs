@@ -117,7 +117,6 @@ use super::{Command, PlanContext};
 use crate::catalog::collation::is_ordered_by_icu;
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
 use crate::catalog::object_locks;
-use crate::catalog::table_locks::Wanted;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::Source;
 use crate::front::variables::{TransitionNames, Variables};
@@ -167,8 +166,6 @@ pub struct Finished {
     pub cacheable: bool,
     /// Data is written or locked.
     pub writes: bool,
-    /// How tables are locked by writing them or locking rows.
-    pub locked: Vec<Wanted>,
     /// Warnings.
     pub notices: Vec<SqlError>,
     /// What the role must be allowed to do.
@@ -269,7 +266,6 @@ pub struct Binder<'a> {
     pub(super) relations: Vec<Oid>,
     pub(super) cacheable: bool,
     pub(super) writes: bool,
-    pub(super) locked: Vec<Wanted>,
     pub(super) lock_targets: Vec<object_locks::Target>,
     pub(super) notices: Vec<SqlError>,
     pub(super) view_depth: usize,
@@ -368,7 +364,6 @@ impl<'a> Binder<'a> {
             relations: Vec::new(),
             cacheable: true,
             writes: false,
-            locked: Vec::new(),
             lock_targets: Vec::new(),
             notices: Vec::new(),
             view_depth: 0,
@@ -468,7 +463,6 @@ impl<'a> Binder<'a> {
         self.relations.sort_unstable();
         self.relations.dedup();
         let collated = self.is_collated();
-        self.cacheable &= !self.changes_with_upgrade();
         let mut asked = self.asked.finish(&self.cols);
         asked.lock_targets = self.lock_targets;
         self.untracked_xmin.sort_unstable();
@@ -486,7 +480,6 @@ impl<'a> Binder<'a> {
             relations: self.relations,
             cacheable: self.cacheable,
             writes: self.writes,
-            locked: self.locked,
             notices: self.notices,
             asked,
             collated,
@@ -523,13 +516,6 @@ impl<'a> Binder<'a> {
             next += 1;
         }
         false
-    }
-
-    /// Whether the plan will be another one at cluster version 8, where patterns and stored expressions follow their collations.
-    fn changes_with_upgrade(&self) -> bool {
-        let has_name = || self.cols.iter().any(|col| col.ty.base() == DataType::NAME);
-        !crate::catalog::pinned::is_active(self.cx.catalog)
-            && (self.collated || self.has_case && (self.has_column_collations || has_name()))
     }
 
     pub(super) fn column(&mut self, name: impl Into<String>, ty: DataType, typmod: i32) -> ColId {

@@ -14,7 +14,6 @@ use super::view_target::{Access, Target};
 use super::{Binder, partition};
 use crate::catalog::descriptor::*;
 use crate::catalog::object_locks;
-use crate::catalog::table_locks::Wanted;
 use crate::catalog::trigger::TriggerEvent;
 use crate::catalog::xmin::XMIN_COLUMN;
 use crate::error::{Result, SqlError, SqlState};
@@ -146,7 +145,6 @@ impl Binder<'_> {
             Some(heir) => written = written.in_heir(heir, self.source.clone()),
             None => self.changed = (!written.is_only(inheritance.as_ref())).then(|| written.relation.clone()),
         }
-        self.locked.push(Wanted::changed(written.relation.id));
         self.lock_targets.extend(written.view_locks());
         let (mut rel, own) = match written.relation.triggers.replaces(access.event()) {
             true => self.rows_of_target_view(written.relation.id, &written.schema)?,

@@ -278,7 +278,7 @@ impl Recording {
         Recording { migrates: true, ..Recording::default() }
     }
 
-    /// Writes the recorded results into the syntax that was bound: by id if `pins`, or else in the form that cluster version 7 reads.
+    /// Writes the recorded results into the syntax that was bound: by id if `pins`, or else in the unpinned form.
     pub(super) fn write(&self, tree: &mut impl VisitMut, cx: &PlanContext<'_>, pins: bool) {
         self.user_objects.write(tree, &self.star_names);
         let _ = walk::visit_mut(tree, &mut Writer { recording: self, catalog: cx.catalog, pins, conversions: Vec::new() });

@@ -146,19 +146,16 @@ fn recorded_text(
         recording.write(&mut stored, cx, pins);
         stored.to_string()
     };
-    checked_form(cx, write, |text| {
+    checked_form(write, |text| {
         let (source, stored) = crate::front::parse_expression(text)?;
         Ok(bind_scalar(cx, &source, &stored, columns, purpose, expected, Manner::Stored)?.0.ty() == bound.ty())
     })
 }
 
-/// The stored form that `write` gives, pinned if the cluster version allows that. `has_same_types` binds it again.
+/// The pinned form that `write` gives. `has_same_types` binds it again.
 ///
 /// A pinned form that fails this check is a bug, which debug builds report. Release builds store the older form instead, which still works.
-fn checked_form(cx: &PlanContext<'_>, write: impl Fn(bool) -> String, has_same_types: impl Fn(&str) -> Result<bool>) -> Result<String> {
-    if !pinned::is_active(cx.catalog) {
-        return Ok(write(false));
-    }
+fn checked_form(write: impl Fn(bool) -> String, has_same_types: impl Fn(&str) -> Result<bool>) -> Result<String> {
     let text = write(true);
     let outcome = has_same_types(&text);
     crate::cancel::check()?;
@@ -337,17 +334,7 @@ pub(super) fn bind_scalar(
         (None, Purpose::CopyFilter) => binder.boolean(bound, "WHERE", sqlparser::ast::Spanned::span(expr))?,
         (None, _) => binder.settle(bound)?,
     };
-    if manner == Manner::Recorded {
-        check_known_to_all_nodes(&binder)?;
-    }
     Ok((bound, binder.recording.take()))
-}
-
-/// Refuses to store a definition that a node of cluster version 7 could not bind.
-fn check_known_to_all_nodes(binder: &Binder<'_>) -> Result<()> {
-    let Some(name) = binder.asked.newer_function().filter(|_| !pinned::is_active(binder.cx.catalog)) else { return Ok(()) };
-    let error = SqlError::unsupported(format!("{name}() in a stored definition before cluster version 8"));
-    Err(error.hint("Finish the upgrade of the cluster first."))
 }
 
 /// A check of a domain. `VALUE` has the collation of the base type, not the domain's own.
@@ -413,14 +400,13 @@ fn record_query(cx: &PlanContext<'_>, parsed: &Parsed, recording: Box<Recording>
     }
     crate::front::with_stack(parsed.depth, || {
         let (shape, recording) = bind_query(cx, parsed, &parsed.source, tree, recording)?;
-        let names_18 = std::cell::Cell::new(false);
         let write = |pins: bool| {
             let mut copy: ast::Statement = (**tree).clone_tree();
             recording.write(&mut copy, cx, pins);
-            names_18.set(qualify(cx, &mut copy, &recording, pins));
+            qualify(cx, &mut copy, &recording, pins);
             copy.to_string()
         };
-        let text = checked_form(cx, write, |text| {
+        let text = checked_form(write, |text| {
             let Some(stored) = crate::front::parse_one(text)? else { return Ok(false) };
             let (Statement::Query { ast: tree, .. } | Statement::Dml(tree)) = &stored.statement else { return Ok(false) };
             let mut check = Box::<Recording>::default();
@@ -428,10 +414,6 @@ fn record_query(cx: &PlanContext<'_>, parsed: &Parsed, recording: Box<Recording>
             let (again, _) = crate::front::with_stack(stored.depth, || bind_query(cx, parsed, &stored.source, tree, check))?;
             Ok(again.columns == shape.columns)
         })?;
-        if names_18.get() && !pinned::is_active(cx.catalog) {
-            let error = SqlError::unsupported("storing a query over a catalog of PostgreSQL 18 during an upgrade");
-            return Err(error.hint("Finish the upgrade of the cluster first."));
-        }
         Ok(StoredQuery { text, ..shape })
     })
 }
@@ -463,7 +445,6 @@ fn bind_query(
     }
     binder.recording = Some(recording);
     let bound = binder.statement(query)?;
-    check_known_to_all_nodes(&binder)?;
     // Names that occur twice are left to the caller, whose column list may rename them.
     let columns = bound.output.iter().map(|(id, name)| (name.clone(), binder.cols[*id].ty, binder.cols[*id].typmod)).collect();
     let mut depends_on = std::mem::take(&mut binder.relations);
@@ -472,10 +453,8 @@ fn bind_query(
     Ok((StoredQuery { text: String::new(), columns, depends_on }, binder.recording.take().unwrap_or_default()))
 }
 
-/// Qualifies the relations that are not pinned: those of the system, and all before cluster version 8. Returns whether one has the columns of
-/// PostgreSQL 18.
-fn qualify(cx: &PlanContext<'_>, statement: &mut ast::Statement, recording: &Recording, pins: bool) -> bool {
-    let mut names_18 = false;
+/// Qualifies the relations that are not pinned: those of the system, and all unless `pins`.
+fn qualify(cx: &PlanContext<'_>, statement: &mut ast::Statement, recording: &Recording, pins: bool) {
     let source = Source::new("");
     let mut params = Vec::new();
     let mut binder = Binder::new(cx, &source, &mut params);
@@ -490,7 +469,6 @@ fn qualify(cx: &PlanContext<'_>, statement: &mut ast::Statement, recording: &Rec
         let (mark, schema) = match binder.relation(name) {
             Ok(Found::System(table, schema)) => {
                 let mark = system_18::mark_of(&table).filter(|(release, _)| pins || *release == Release::Pg18);
-                names_18 |= mark.is_some_and(|(release, _)| release == Release::Pg18);
                 (mark.map(|(_, mark)| identifier(mark)), schema)
             }
             Ok(Found::Relation(_, schema)) => (None, schema),
@@ -498,7 +476,6 @@ fn qualify(cx: &PlanContext<'_>, statement: &mut ast::Statement, recording: &Rec
         };
         *name = ObjectName::from(mark.into_iter().chain([identifier(&schema), identifier(&last.value)]).collect::<Vec<_>>());
     });
-    names_18
 }
 
 /// Columns of a table for [`bind_text`], in descriptor order.
@@ -507,7 +484,7 @@ pub fn columns_of(table: &TableDescriptor) -> Vec<Named<'_>> {
 }
 
 /// Finds a relation as statements do: for DDL. `Ok(None)`: there is none of this name.
-pub fn find_relation(cx: &PlanContext<'_>, name: &ObjectName) -> Result<Option<Arc<RelationDescriptor>>> {
+pub(crate) fn find_relation(cx: &PlanContext<'_>, name: &ObjectName) -> Result<Option<Arc<RelationDescriptor>>> {
     let source = Source::new("");
     let mut params = Vec::new();
     let mut binder = Binder::new(cx, &source, &mut params);
@@ -520,7 +497,7 @@ pub fn find_relation(cx: &PlanContext<'_>, name: &ObjectName) -> Result<Option<A
 }
 
 /// `NO_TYPMOD`, for callers that have no modifier.
-pub const ANY_TYPMOD: i32 = NO_TYPMOD;
+pub(crate) const ANY_TYPMOD: i32 = NO_TYPMOD;
 
 #[cfg(test)]
 mod tests {

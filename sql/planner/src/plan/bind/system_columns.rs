@@ -16,7 +16,7 @@ use super::expr::call_expr;
 use super::scope::RelEntry;
 use super::select::filter;
 use crate::catalog::descriptor::{RelationDescriptor, RelationKind};
-use crate::catalog::xmin::{SINCE, XMIN_COLUMN};
+use crate::catalog::xmin::XMIN_COLUMN;
 use crate::error::{Result, SqlState};
 use crate::functions::ctid::CTID;
 use crate::plan::expr::{Expr, FunctionRef};
@@ -179,9 +179,6 @@ impl Binder<'_> {
         }
         if matches!(name, "cmin" | "cmax") {
             return self.unsupported(span, format!("system column {name}"));
-        }
-        if !self.cx.catalog.forms.allows(SINCE) {
-            return self.unsupported(span, format!("system column {name} before cluster version {}", SINCE.0));
         }
         let in_condition = self.is_binding_condition_over(entry);
         let Some(row) = self.system_row(entry) else { return self.unsupported(span, format!("system column {name} here")) };

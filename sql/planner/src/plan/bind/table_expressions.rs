@@ -7,7 +7,6 @@ use sqlparser::ast;
 use super::stored::{Manner, Named, Purpose, bind_scalar, columns_of, resolve_collations};
 use crate::catalog::collation::Order;
 use crate::catalog::descriptor::{ColumnDescriptor, RelationDescriptor, TableDescriptor};
-use crate::catalog::pinned;
 use crate::error::{Result, SqlError};
 use crate::front::{Source, parse_expression};
 use crate::plan::PlanContext;
@@ -66,7 +65,7 @@ pub fn bind_condition(cx: &PlanContext<'_>, table: &TableDescriptor, source: &So
 /// As for any expression.
 pub fn bind_predicate(cx: &PlanContext<'_>, table: &TableDescriptor, text: &str) -> Result<Expr> {
     let forms = Forms::of_text(cx, table, text, Purpose::Predicate, None)?;
-    Ok(fold(forms.for_storage(pinned::is_active(cx.catalog)), cx))
+    Ok(fold(forms.for_storage(true), cx))
 }
 
 /// An expression of a statistics object, in the form that it has in a query.
@@ -91,14 +90,14 @@ pub fn bind_computed(
         return Err(SqlError::internal("the expression of a column that has none"));
     };
     let forms = Forms::of_text(cx, table, text, Purpose::Generated, expected)?;
-    Ok(fold(forms.for_storage(applies_to(cx, relation, column)), cx))
+    Ok(fold(forms.for_storage(applies_to(relation, column)), cx))
 }
 
 /// An expression that finds the partition of a row, in a table that routes its rows under collations.
 ///
 /// # Errors
 /// As for any expression.
-pub fn bind_route(cx: &PlanContext<'_>, table: &TableDescriptor, text: &str) -> Result<Expr> {
+pub(crate) fn bind_route(cx: &PlanContext<'_>, table: &TableDescriptor, text: &str) -> Result<Expr> {
     Ok(Forms::of_text(cx, table, text, Purpose::Generated, None)?.collated?.0)
 }
 

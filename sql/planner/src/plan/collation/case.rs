@@ -2,7 +2,7 @@
 
 use super::derive::Collated;
 use super::{Pass, is_text};
-use crate::catalog::{locale, pinned};
+use crate::catalog::locale;
 use crate::error::Result;
 use crate::functions::collation::{ASCII_CASE, ICU_CASE, PATTERN_LOCALE, TURKIC, is_turkic};
 use crate::plan::expr::{Expr, FunctionRef, SubqueryKind};
@@ -125,8 +125,6 @@ impl Pass<'_> {
     fn locale_of_pattern(&self, collated: &Collated) -> Option<String> {
         let collated = self.for_letters(collated.clone());
         match &collated.order {
-            // Marks began with pinned definitions. An older node, which may run the pattern in a scan, would not understand one.
-            _ if !pinned::is_active(self.cx.catalog) => None,
             Some(order) => Some(order.locale.clone()),
             None => collated.is_c().then(|| PatternLocale::ASCII_NAME.to_owned()),
         }

@@ -3,7 +3,7 @@
 //! They are rewritten like those of queries, so an index serves exactly the queries that mean the same. Releases before cluster version 8
 //! ignored collations in all but checks, and these rules keep their data readable:
 //!
-//! * Until version 8 is active, every node ignores them. The migration then rebuilds the indexes that differ.
+//! * The migration rebuilds the indexes that differ.
 //! * Rows cannot move, so a table that was partitioned before version 8 routes its rows without collations for good.
 //! * An expression that cannot be rewritten is computed without collations, so its table stays writable. DDL refuses new ones.
 
@@ -11,7 +11,7 @@ use super::Pass;
 use super::derive::Collated;
 use crate::catalog::collation::Order;
 use crate::catalog::descriptor::{ColumnDescriptor, PARTITION_NUMBER, RelationDescriptor};
-use crate::catalog::{partition, pinned};
+use crate::catalog::partition;
 use crate::error::Result;
 use crate::plan::PlanContext;
 use crate::plan::expr::Expr;
@@ -19,9 +19,9 @@ use crate::plan::logical::{ColInfo, Rel};
 use crate::plan::node::RowChecks;
 
 /// Whether the expression of a generated or hidden column is computed under its collations.
-pub(in crate::plan) fn applies_to(cx: &PlanContext<'_>, relation: &RelationDescriptor, column: &ColumnDescriptor) -> bool {
+pub(in crate::plan) fn applies_to(relation: &RelationDescriptor, column: &ColumnDescriptor) -> bool {
     let routes_rows = column.id == PARTITION_NUMBER || relation.divided().is_some_and(|divided| divided.key().contains(&column.id));
-    if routes_rows { relation.table().is_some_and(partition::has_collated_keys) } else { pinned::is_active(cx.catalog) }
+    !routes_rows || relation.table().is_some_and(partition::has_collated_keys)
 }
 
 /// Rewrites an expression over one row, and answers the order of its value if that is not by bytes. `cols` are the columns of the row, and
@@ -48,9 +48,9 @@ impl Pass<'_> {
     /// Rewrites what a statement computes for each new row of a table.
     pub(super) fn checks(&self, relation: &RelationDescriptor, checks: &mut RowChecks) -> Result<()> {
         let columns = relation.table().map_or(&[][..], |table| &table.columns);
-        let applies = |ordinal: usize| columns.get(ordinal).is_some_and(|column| applies_to(self.cx, relation, column));
+        let applies = |ordinal: usize| columns.get(ordinal).is_some_and(|column| applies_to(relation, column));
         let generated = checks.generated.iter_mut().filter(|(ordinal, _)| applies(*ordinal)).map(|generated| &mut generated.1);
-        let predicates = checks.predicates.iter_mut().filter(|_| pinned::is_active(self.cx.catalog)).map(|predicate| &mut predicate.1);
+        let predicates = checks.predicates.iter_mut().map(|predicate| &mut predicate.1);
         for e in generated.chain(predicates) {
             let mut rewritten = e.clone();
             if self.expr(&mut rewritten).is_ok() {

@@ -185,7 +185,6 @@ impl<'a> BlockHost<'a> {
         if let Err(error) = self.session.may_run(&ready.planned.prepared) {
             return Some(Err(error));
         }
-        self.session.rely_on(&ready.planned.relies_on, false);
         let new = || Checked { lookup: self.session.present_lookup(), pieces: SmallVec::from_elem(false, self.pieces.len()) };
         self.checked.get_or_insert_with(new).pieces[id.0] = ready.planned.prepared.cacheable;
         self.compute_checked(id, frame)

@@ -151,7 +151,7 @@ impl Session {
         let (mut writer, mut state) = {
             let mut lender = self.lender().await?;
             let mut cx = lender.context(Arc::from([]), Commit::Later, memory.clone(), spill.clone())?;
-            let writer = Box::pin(Loader::begin(relation, checks, &per_row, commit == Commit::WithStatement, &mut cx)).await?;
+            let writer = Box::pin(Loader::begin(relation, checks, &per_row, &mut cx)).await?;
             (writer, cx.state)
         };
         if self.may_replace_storage() {

@@ -34,7 +34,6 @@ use self::file::WithFile;
 use super::Session;
 use super::api::ResultSink;
 use super::run::Commit;
-use crate::catalog::uses::Recorder;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::monitor::LongCommand;
 use crate::front::{Copy, CopyEnd, CopySource};
@@ -59,12 +58,7 @@ impl Session {
         };
         let progress = self.show_progress(LongCommand::Copy { is_from: copy.from, has_file: matches!(copy.end, CopyEnd::File(_)) }, 0);
         let rows = match &copy.source {
-            CopySource::Table(name, columns) if copy.from => {
-                let looked = Recorder::default();
-                let outcome = looked.during(self.copy_from(copy, name, columns, commit, sink)).await;
-                self.has_acted_on(&looked);
-                outcome?
-            }
+            CopySource::Table(name, columns) if copy.from => self.copy_from(copy, name, columns, commit, sink).await?,
             source => self.copy_to(source, &copy.options, commit, sink).await?,
         };
         drop(progress);

@@ -1,6 +1,6 @@
 //! Statistics of the whole cluster: a request goes to every node that is up, over the channel of `peers`.
 //!
-//! A node that is down, answers late, or may not be asked yet (below cluster version 8) is left out, and the client gets a warning that names it, until the node is declared dead.
+//! A node that is down or answers late is left out, and the client gets a warning that names it, until the node is declared dead.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -119,7 +119,7 @@ impl SessionStatistics {
         self.slot.has_missing_nodes.store(false, Ordering::Relaxed);
         let nodes: Vec<String> = std::mem::take(&mut self.slot.pending.lock().missing_nodes).iter().map(u32::to_string).collect();
         let message = format!("statistics of node{} {} are not available", if nodes.len() == 1 { "" } else { "s" }, nodes.join(", "));
-        let detail = "A node is left out if it is down, if it does not answer in time, or if the cluster's upgrade is not finished.";
+        let detail = "A node is left out if it is down, or if it does not answer in time.";
         Some(SqlError::new(SqlState::WARNING, message).detail(detail))
     }
 }

@@ -13,7 +13,7 @@ use meridian_txn::api::{Columns, Get, LockStrength, LockWait, Locking};
 use super::Step;
 use crate::catalog::descriptor::Oid;
 use crate::error::Result;
-use crate::exec::backfill::{Chunk, try_backfill_rows};
+use crate::exec::backfill::try_backfill_rows;
 use crate::session::Session;
 use crate::session::run::Commit;
 
@@ -25,7 +25,7 @@ impl Session {
         let mut pending: Vec<&[Key]> = rows.chunks(ROWS_MAX).rev().collect();
         while let Some(rows) = pending.pop() {
             if Control::IndexBuildYields.is_off() {
-                self.in_own_transaction(&Step::Chunk { table, index, chunk: Chunk::Rows(rows.to_vec()) }).await?;
+                self.in_own_transaction(&Step::Rows { table, index, rows: rows.to_vec() }).await?;
                 continue;
             }
             let Some(busy) = self.in_own_transaction(&Step::TryRows { table, index, rows: rows.to_vec() }).await? else { continue };

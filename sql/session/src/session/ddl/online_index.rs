@@ -11,7 +11,7 @@ use std::sync::Arc;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use meridian_sql_jobs::{JobId, JobKind, Run};
-use meridian_storage::{Key, Version};
+use meridian_storage::Key;
 use meridian_txn::ObjectLocks;
 use meridian_txn::api::{LockMode, Queueing, SessionId};
 
@@ -20,7 +20,7 @@ use super::{Change, Job, Step};
 use crate::catalog::descriptor::{IndexDescriptor, IndexState, Oid};
 use crate::catalog::object_locks;
 use crate::error::{Result, SqlError};
-use crate::exec::backfill::{Chunk, FillState, resume_fill};
+use crate::exec::backfill::{FillState, resume_fill};
 use crate::front::statement::CreateIndex;
 use crate::rights::Rights;
 use crate::session::Session;
@@ -99,7 +99,7 @@ impl Session {
 
     /// The table and the index that `IF NOT EXISTS` would find, if that index is not yet readable.
     async fn unfinished_index(&mut self, create: &CreateIndex) -> Result<Option<(Oid, IndexDescriptor)>> {
-        let Some(name) = create.name.as_ref().filter(|_| create.if_not_exists && self.transaction().leased) else { return Ok(None) };
+        let Some(name) = create.name.as_ref().filter(|_| create.if_not_exists) else { return Ok(None) };
         // The statement itself reports a table that is missing.
         let Ok(relation) = self.relation(&create.table).await else { return Ok(None) };
         let mut indexes = relation.table().into_iter().flat_map(|table| table.all_indexes());
@@ -156,16 +156,8 @@ impl Session {
 
     /// Writes the entries of the existing rows, beside the writers.
     pub(super) async fn fill_entries(&mut self, table: Oid, index: u32, run: Option<&Run>) -> Result<()> {
-        if self.db.kv.version().allows(Version::NEGOTIATED) {
-            let rows = self.fill_beside(table, index, run).await?;
-            Box::pin(self.index_contended_rows(table, index, &rows)).await?;
-        } else {
-            let mut rest = self.in_own_transaction(&Step::Begin { table }).await?;
-            while let Some(span) = rest {
-                let chunk = Chunk::Stretch(span);
-                rest = self.in_own_transaction(&Step::Chunk { table, index, chunk }).await?;
-            }
-        }
+        let rows = self.fill_beside(table, index, run).await?;
+        Box::pin(self.index_contended_rows(table, index, &rows)).await?;
         self.build_companion_online(table, index).boxed().await
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use meridian_sql_ddl::has_row_placement;
 use meridian_txn::api::LockMode;
 
-use super::{Change, Changed, Manner, Notices};
+use super::{Change, Changed, Notices};
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
 use crate::catalog::locality::regional_sequence::{KeyOwners, PARAMETER, wanted_regions};
 use crate::catalog::store::CatalogChanges;
@@ -61,7 +61,7 @@ impl Session {
             self.assign_counters(sequence).await?;
         }
         for job in settled.jobs {
-            self.job(job, Manner { locks: false, unread: false }).await?;
+            self.job(job).await?;
         }
         self.transaction().ddl = locking;
         Ok(())

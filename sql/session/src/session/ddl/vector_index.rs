@@ -5,11 +5,9 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use meridian_sql_ddl::CodebookChange;
 use meridian_sql_jobs::Run;
-use meridian_txn::api::{KvError, LockMode, LockWait, Queueing, SessionId};
 
 use super::{Change, Job, Step, index_job};
 use crate::catalog::descriptor::{IndexDescriptor, Oid};
-use crate::catalog::object_locks;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::vector_index::Codebook;
 use crate::error::{Result, SqlError};
@@ -48,13 +46,7 @@ impl Session {
 
     /// Rebuilds the job's index with new centroids beside readers and writers, unless it has been rebuilt since it had the number `outdated`.
     pub(super) async fn retrain(&mut self, run: &Run, table: Oid, outdated: u32) -> Result<()> {
-        let (index, mut claim) = (run.job.spec.oid(), self.db.kv.object_locks(SessionId(self.pid)));
-        if !run.is_exclusive() {
-            match claim.acquire(&[object_locks::on_relation(index, LockMode::Exclusive)], LockWait::NoWait, Queueing::Fair).await {
-                Err(KvError::LockNotAvailable { .. }) => return Ok(()),
-                other => other?,
-            };
-        }
+        let index = run.job.spec.oid();
         let _locks = self.lock_for_build(&[Job::Backfill { table, index: 0 }]).await?;
         let catalog = present_catalog(&self.db).await?;
         let Ok(original) = find_index(&catalog, table, |own| own.oid == index) else { return Ok(()) };

@@ -27,7 +27,7 @@ impl Database {
         _ = self.backups.set(backups);
     }
 
-    /// Sends a message to the [`Backups`] of another node, and waits for as long as that node can be reached. From cluster version 10.
+    /// Sends a message to the [`Backups`] of another node, and waits for as long as that node can be reached.
     pub async fn call_backups(&self, node: NodeId, message: Bytes) -> Option<Bytes> {
         self.kv.call(node, postcard::to_stdvec(&Request::Backup(message)).ok()?, false).await.ok()
     }

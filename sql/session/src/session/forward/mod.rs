@@ -29,7 +29,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use meridian_clock::controls::Control;
-use meridian_txn::api::{CallFailure, FORWARDED_CALLS, NodeId};
+use meridian_txn::api::{CallFailure, NodeId};
 
 pub use self::backups::Backups;
 pub(super) use self::job_peers::JobPeers;
@@ -112,7 +112,6 @@ impl Session {
         is_new
             && is_client
             && !(has_changes || has_cursors || self.has_temporary() || env.functions.advisory.any())
-            && self.db.kv.version().allows(FORWARDED_CALLS)
             && self.db.kv.node_count() > 1
             && env.settings.get(SETTING).is_ok_and(|value| value == "on")
     }

@@ -53,9 +53,6 @@ async fn maintain(database: Arc<Database>) {
     let mut protections = Vec::new();
     loop {
         tokio::time::sleep(MAINTAIN_EVERY).await;
-        if !database.catalog.latest().forms.allows(crate::catalog::replication::SINCE) {
-            continue;
-        }
         let protected = outbound::protect_slots(&database, &mut protections).await;
         if let Err(error) = protected.and(metrics::count_stopped_subscriptions(&database).await) {
             tracing::debug!(%error, "the state of logical replication could not be read");

@@ -32,8 +32,6 @@ use crate::statistics::gather::Gatherer;
 use crate::system_catalog::Lookup;
 use crate::types::own::{self, Seen};
 
-/// Before cluster version 10, a node reserves a table for its ANALYZE for so long.
-const TAKEN_FOR: Duration = Duration::from_secs(600);
 /// What is read lies a few seconds in the past: what was counted has to be there by then.
 const SETTLES: Duration = Duration::from_secs(10);
 /// A count that would not be enough if so many gateways had the same stays here.
@@ -223,8 +221,7 @@ async fn look_after(database: &Arc<Database>, table: Oid, rows: u64) -> Result<(
         database.changes.add(table, rows);
         return Ok(());
     }
-    let (now, taken_for) = (background::now_micros(database), if database.jobs.are_shared() { Duration::ZERO } else { TAKEN_FOR });
-    if database.catalog.take_on(table, rows, now, taken_for, move |rows| thresholds.are_passed(rows, known)).await?
+    if database.catalog.take_on(table, rows, move |rows| thresholds.are_passed(rows, known)).await?
         && let Some(run) = database.jobs.submit(&spec).await?
     {
         // The next table would find no free slot here.
@@ -236,8 +233,7 @@ async fn look_after(database: &Arc<Database>, table: Oid, rows: u64) -> Result<(
 pub(super) async fn run_analyze(database: &Arc<Database>, run: &Run) -> Result<()> {
     let catalog = present_catalog(database).await?;
     let Some(relation) = catalog.relations.get(&run.job.spec.oid()) else { return Ok(()) };
-    let outcome = analyze(database, run, &catalog, relation).await;
-    if run.is_exclusive() { outcome } else { outcome.and(database.catalog.give_up(relation.id).await) }
+    analyze(database, run, &catalog, relation).await
 }
 
 async fn analyze(database: &Arc<Database>, run: &Run, catalog: &Arc<CatalogSnapshot>, relation: &RelationDescriptor) -> Result<()> {

@@ -7,8 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_sql_jobs::{JobKind, JobSpec, Run, Schedule};
-use meridian_storage::Key;
-use meridian_txn::api::{KvError, LockMode, LockWait, ObjectLock, Queueing, SessionId};
 use tokio::time::Instant;
 
 use super::text_rows::TextRows;
@@ -23,8 +21,6 @@ use crate::functions::quote_literal;
 use crate::session::{Database, Session};
 use crate::ttl_expression;
 
-/// Before cluster version 10, a node keeps a job's lock for at least so long, until the other nodes have passed the scheduled time too.
-const CLAIM_AT_LEAST: Duration = Duration::from_secs(15);
 /// A job skips a row that stays locked for so long.
 const LOCK_TIMEOUT: &str = "1s";
 
@@ -41,23 +37,6 @@ pub(super) fn definitions(catalog: &CatalogSnapshot) -> Vec<JobSpec> {
 }
 
 pub(super) async fn run(database: &Arc<Database>, run: &Run) -> Result<()> {
-    if run.is_exclusive() {
-        return expire_rows(database, run).await;
-    }
-    let (mut claim, started) = (database.kv.object_locks(SessionId::NONE), Instant::now());
-    let lock = ObjectLock { object: Key::from([&b"T"[..], &run.job.spec.oid().to_be_bytes()].concat()), mode: LockMode::Exclusive };
-    match claim.acquire(&[lock], LockWait::NoWait, Queueing::Fair).await {
-        Err(KvError::LockNotAvailable { .. }) => return Ok(()),
-        other => other?,
-    };
-    let outcome = expire_rows(database, run).await;
-    if database.kv.node_count() > 1 {
-        run.cancel_token().run(tokio::time::sleep_until(started + CLAIM_AT_LEAST)).await?;
-    }
-    outcome
-}
-
-async fn expire_rows(database: &Arc<Database>, run: &Run) -> Result<()> {
     let (catalog, table) = (present_catalog(database).await?, run.job.spec.oid());
     let Some(relation) = catalog.relations.get(&table).filter(|table| RowTtl::of(table).is_some_and(|ttl| !ttl.is_paused)) else {
         return Ok(());

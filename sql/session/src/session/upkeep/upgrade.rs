@@ -14,7 +14,6 @@ use super::{index_companions, padded_attributes, pin, present_catalog, scheduled
 use crate::catalog::descriptor::{Oid, ROOT_ROLE_OID};
 use crate::catalog::locality::TableLocality;
 use crate::catalog::snapshot::CatalogSnapshot;
-use crate::catalog::{large_values, pinned};
 use crate::error::{Result, SqlError, SqlState};
 use crate::session::{Database, Session};
 
@@ -24,8 +23,8 @@ pub(super) fn definitions(database: &Database, catalog: &CatalogSnapshot) -> Res
     let relations = catalog.relations.values().filter(|relation| relation.locality == Some(TableLocality::Global));
     relations.for_each(|relation| relation.id.hash(&mut global_tables));
     let all = [
-        (pinned::SINCE, "pin definitions and verify expression indexes", invalid_indexes(catalog) as u64),
-        (large_values::SINCE, "place large values with their rows", 0),
+        (Version::GATEWAY_LEASES, "pin definitions and verify expression indexes", invalid_indexes(catalog) as u64),
+        (Version::SPILLED_WRITES, "place large values with their rows", 0),
         (Version::LARGE_CLUSTERS, "spread GLOBAL tables over regions", global_tables.finish()),
         (
             Version::CRON_SETTINGS,
@@ -43,7 +42,7 @@ pub(super) fn definitions(database: &Database, catalog: &CatalogSnapshot) -> Res
 
 pub(super) async fn run(database: &Arc<Database>, run: &Run) -> Result<()> {
     let is_for = |version: Version| run.job.spec.object == i64::from(version.0);
-    if is_for(pinned::SINCE) {
+    if is_for(Version::GATEWAY_LEASES) {
         return migrate_to_8(database, run).await;
     }
     if is_for(Version::CRON_SETTINGS) {
@@ -52,7 +51,7 @@ pub(super) async fn run(database: &Arc<Database>, run: &Run) -> Result<()> {
     loop {
         run.cancel_token().check()?;
         let catalog = present_catalog(database).await?;
-        let is_done = match is_for(large_values::SINCE) {
+        let is_done = match is_for(Version::SPILLED_WRITES) {
             true => database.catalog.place_large_values(&catalog).await?,
             false => database.catalog.spread_global_tables(&catalog).await?,
         };
@@ -97,7 +96,9 @@ fn invalid_indexes(catalog: &CatalogSnapshot) -> usize {
 impl Database {
     /// How many objects the last run of the migration has left. Only the node that schedules jobs counts them.
     pub fn migration_failures(&self) -> usize {
-        self.jobs.as_scheduled(JobId::new(JobKind::Migration, pinned::SINCE.0.into())).map_or(0, |job| job.progress.total as usize)
+        self.jobs
+            .as_scheduled(JobId::new(JobKind::Migration, Version::GATEWAY_LEASES.0.into()))
+            .map_or(0, |job| job.progress.total as usize)
     }
 
     /// How many indexes disagree with their tables and wait for a rebuild.

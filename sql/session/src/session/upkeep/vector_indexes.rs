@@ -15,14 +15,10 @@ use crate::session::ddl::index_job;
 pub(super) async fn watch(database: &Database, tick: &Notify) {
     // An estimate may be wrong, so each one leads to one rebuild at most.
     let mut submitted: BTreeMap<Oid, (u64, u64)> = BTreeMap::new();
-    let (mut version, mut were_shared) = (0, false);
+    let mut version = 0;
     loop {
         tick.notified().await;
-        let (catalog, are_shared) = (database.catalog.latest(), database.jobs.are_shared());
-        if std::mem::replace(&mut were_shared, are_shared) != are_shared {
-            // The jobs in this node's memory have ended.
-            (submitted, version) = (BTreeMap::new(), 0);
-        }
+        let catalog = database.catalog.latest();
         if std::mem::replace(&mut version, catalog.version) == catalog.version {
             continue;
         }

@@ -4,7 +4,7 @@ use super::calendar::*;
 use super::zone::{local_to_utc, utc_to_local, zone_or_error};
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::Interval;
-use crate::types::{interval, own};
+use crate::types::interval;
 
 /// `timestamp + interval` where one of them is infinite.
 fn infinite_sum(t: i64, i: &Interval) -> Result<i64> {
@@ -17,7 +17,7 @@ fn infinite_sum(t: i64, i: &Interval) -> Result<i64> {
 
 /// `timestamp - timestamp` and `age` where one of them is infinite. PostgreSQL 15 refuses these, as [`timestamp_diff`] and [`age`] do.
 pub fn infinite_difference(a: i64, b: i64) -> Option<Result<Interval>> {
-    let applies = (!is_finite(a) || !is_finite(b)) && own::has_values_of_18();
+    let applies = !is_finite(a) || !is_finite(b);
     applies.then(|| if a == b { Err(interval::out_of_range()) } else { Ok(Interval::infinite(a > b)) })
 }
 
@@ -210,7 +210,7 @@ fn scale(a: &Interval, multiply: impl Fn(f64) -> f64) -> Result<Interval> {
 
 /// `interval * float8`
 pub fn interval_mul(a: &Interval, factor: f64) -> Result<Interval> {
-    if a.is_finite() && !(factor.is_infinite() && own::has_values_of_18()) {
+    if a.is_finite() && !factor.is_infinite() {
         return scale(a, |x| x * factor);
     }
     if factor.is_nan() || factor == 0.0 || a.span() == 0 {

@@ -6,7 +6,6 @@ use super::{DAY, FULL_PRECISION, FULL_RANGE, HOUR, Interval, MINUTE, MONTH, SECO
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::context::SessionView;
 use crate::types::datetime::{MICROS_PER_HOUR, MICROS_PER_MINUTE};
-use crate::types::own;
 use crate::types::release::Release;
 
 pub(super) fn bad(text: &str) -> SqlError {
@@ -75,7 +74,7 @@ fn number(text: &str) -> Option<Number> {
 /// The value of `infinity`, `+infinity` or `-infinity`.
 fn infinite(lower: &str) -> Option<Interval> {
     let sign = lower.strip_suffix("infinity")?.trim_start_matches('@').trim_ascii();
-    (matches!(sign, "" | "+" | "-") && own::has_values_of_18()).then(|| Interval::infinite(sign != "-"))
+    matches!(sign, "" | "+" | "-").then(|| Interval::infinite(sign != "-"))
 }
 
 /// Reads an interval; `typmod` says what a bare number counts and is applied to the result.

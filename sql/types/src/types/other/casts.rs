@@ -21,11 +21,6 @@ fn out_of_range(ty: DataType) -> SqlError {
     SqlError::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, format!("{} out of range", ty.name()))
 }
 
-/// Whether every node has this cast of `pg_cast`. Those of cluster version 7 lack the one from `text[]` to `hstore`.
-pub fn is_cast_active(from: DataType, to: DataType) -> bool {
-    (from, to) != (DataType::TEXT_ARRAY, DataType::HSTORE) || crate::types::own::has_values_of_18()
-}
-
 /// The `hstore` of a `text[]` in which keys and values alternate, or which has a row for each pair.
 ///
 /// # Errors

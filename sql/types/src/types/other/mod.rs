@@ -36,7 +36,7 @@ use super::{DataType, Datum};
 use crate::error::{Result, SqlError, SqlState};
 use bits::Bits;
 use boolean_query::IntQuery;
-pub use casts::{convert, from_integer, hstore_of_array, is_cast_active};
+pub use casts::{convert, from_integer, hstore_of_array};
 use citext::CaseFolding;
 use cube::Cube;
 use hstore::Hstore;

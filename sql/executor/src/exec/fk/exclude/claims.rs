@@ -14,7 +14,7 @@
 use meridian_clock::controls::Control;
 use meridian_clock::thresholds::EXCLUSION_CLAIMS;
 use meridian_storage::{Key, Span};
-use meridian_txn::api::{Columns, Get, LOCK_CHECKS, LockStrength, LockWait, Locking};
+use meridian_txn::api::{Columns, Get, LockStrength, LockWait, Locking};
 
 use super::Rule;
 use crate::catalog::keys::guard_index;
@@ -53,7 +53,7 @@ impl Rule<'_> {
         guards.sort_unstable();
         guards.dedup();
         let has_groups = guards.iter().all(|guard| cx.txn.lock_strength(guard) == Some(LockStrength::Update));
-        if has_groups || claims.len() > EXCLUSION_CLAIMS.get() || !cx.kv.version().allows(LOCK_CHECKS) {
+        if has_groups || claims.len() > EXCLUSION_CLAIMS.get() {
             return lock_groups(guards, cx).await.map(|()| Vec::new());
         }
         let new: Vec<Key> = claims.iter().map(|claim| claim.key.clone()).filter(|key| cx.txn.lock_strength(key).is_none()).collect();
@@ -119,7 +119,7 @@ async fn lock_groups(guards: Vec<Key>, cx: &mut ExecContext<'_>) -> Result<()> {
     meet(guards.clone(), cx).await?;
     // Writers with claims leave no version of the guard, so the write of the guard would not notice them.
     guards.iter().for_each(|guard| cx.txn.require_unbroken(guard));
-    if let Some(span) = span.filter(|_| cx.kv.version().allows(LOCK_CHECKS)) {
+    if let Some(span) = span {
         // This puts the transaction above the commits of those that came before.
         cx.locked_by_others(span).await?;
     }

@@ -92,7 +92,6 @@ impl Binder<'_> {
 
     /// `JSON_OBJECTAGG` and `JSON_ARRAYAGG`, as calls of the aggregate that [`Self::chosen_aggregate`] chooses.
     pub(super) fn json_aggregate(&mut self, f: &ast::Function, node: &Node<'_>) -> Result<Expr> {
-        self.asked.uses_newer_syntax(node.form.words());
         if node.is_of_query && self.scopes.last().is_some_and(|scope| scope.star.len() != 1) {
             return self.fail(node.span, SqlState::SYNTAX_ERROR, "subquery must return only one column");
         }
@@ -136,7 +135,6 @@ impl Binder<'_> {
         kind: Option<&JsonPredicateType>,
         uniqueness: Option<&JsonKeyUniqueness>,
     ) -> Result<Expr> {
-        self.asked.uses_newer_syntax("IS JSON");
         let (value, span) = (self.expr(operand)?, operand.span());
         let value = match self.decoded(value, None, span)? {
             value if is_json(value.ty()) => value,

@@ -74,7 +74,6 @@ impl Binder<'_> {
 
     /// A function that is neither an aggregate nor a table.
     pub(super) fn sql_json_value(&mut self, node: &Node<'_>) -> Result<Expr> {
-        self.asked.uses_newer_syntax(node.form.words());
         match node.form {
             JsonForm::Parse => self.json_parse(node),
             JsonForm::Scalar => self.json_scalar(node),

@@ -32,7 +32,6 @@ struct Parts<'n> {
 
 impl Binder<'_> {
     pub(in crate::plan::bind) fn json_table(&mut self, node: &Node<'_>, alias: Option<&ast::TableAlias>) -> Result<FromItem> {
-        self.asked.uses_newer_syntax(node.form.words());
         let on_error = node.on_error.as_ref().map(|behavior| (behavior.kind, behavior.span));
         if let Some((_, span)) = on_error.filter(|(kind, _)| !matches!(kind, BehaviorKind::Error | BehaviorKind::EmptyArray)) {
             let error = SqlError::new(SqlState::SYNTAX_ERROR, "invalid ON ERROR behavior");

@@ -27,8 +27,3 @@ pub(in crate::session) use self::worker::{run_subscription, subscription_jobs};
 pub use meridian_sql_ddl::subscription_options::SUBSCRIPTIONS_MAX;
 
 const _: () = assert!(SUBSCRIPTIONS_MAX <= meridian_sql_jobs::SUBSCRIPTIONS_MAX, "one node can run all subscriptions");
-
-/// The object that a subscription's worker locks before cluster version 10.
-fn lock_name(subscription: u32) -> Vec<u8> {
-    [&b"S"[..], &subscription.to_be_bytes()].concat()
-}

@@ -6,8 +6,7 @@ use meridian_sql_ddl::RemoteWork;
 use meridian_sql_jobs::{Job, JobId, JobKind, Jobs, State};
 use meridian_txn::Kv;
 
-use super::super::{claims, reader};
-use super::lock_name;
+use super::super::reader;
 use super::publisher::{self, Publisher, local_table, remote_tables};
 use crate::catalog::descriptor::Oid;
 use crate::catalog::replication::state::{self, Failures, Position, SubscriptionStatus, Tables};
@@ -41,10 +40,7 @@ pub(in crate::session) async fn subscription_status(kv: &Kv, jobs: &Jobs, subscr
     status.position = state::read(&mut *txn, &name).await?;
     status.tables = state::read(&mut *txn, &name).await?.unwrap_or_default();
     status.failures = state::read(&mut *txn, &name).await?.unwrap_or_default();
-    status.pid = match jobs.are_shared() {
-        true => job_of(jobs, subscription).await?.filter(|job| job.state == State::Running).map(|job| job_pid(&job)),
-        false => claims(kv).await.get(&lock_name(subscription)).copied(),
-    };
+    status.pid = job_of(jobs, subscription).await?.filter(|job| job.state == State::Running).map(|job| job_pid(&job));
     Ok(status)
 }
 

@@ -2,29 +2,22 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use meridian_sql_jobs::{JobKind, JobSpec, Run, Schedule, decode, encode};
-use meridian_txn::api::LockWait;
-use meridian_txn::{ObjectLocks, Txn};
-use tokio::time::sleep;
+use meridian_txn::Txn;
 
-use super::super::{claim, reader};
+use super::super::reader;
 use super::apply::Applier;
-use super::{lock_name, publisher};
+use super::publisher;
 use crate::catalog::descriptor::Oid;
 use crate::catalog::replication::state::{self, Failures, Position, Tables};
 use crate::catalog::replication::{Definitions, Subscription, all_subscriptions};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::ddl::quote;
 use crate::error::{Result, SqlError, SqlState};
-use crate::session::upkeep::{TextRows, job_pid, present_catalog};
+use crate::session::upkeep::{TextRows, present_catalog};
 use crate::session::{Database, Session};
 
-/// Before cluster version 10: how often a node asks for the lock of a subscription.
-const CLAIM_EVERY: Duration = Duration::from_secs(2);
-/// Nodes that ask at the same moment refuse each other. So each adds this step to its pause, some times over, and they drift apart.
-const CLAIM_STAGGER: (Duration, u32) = (Duration::from_millis(100), 23);
 /// Characters of an error that are kept.
 const ERROR_CHARS_MAX: usize = 2000;
 
@@ -50,7 +43,6 @@ pub(in crate::session) fn subscription_jobs(catalog: &CatalogSnapshot) -> Result
 }
 
 pub(in crate::session) async fn run_subscription(database: &Arc<Database>, run: &Arc<Run>) -> Result<()> {
-    let _lock = if run.is_exclusive() { None } else { Some(run.cancel_token().run(wait_for_lock(database, run)).await?) };
     let (of, id) = (run.job.spec.database, run.job.spec.oid());
     let all = Definitions::in_database(&*present_catalog(database).await?, of)?.subscriptions;
     let Some(subscription) = all.into_iter().find(|subscription| subscription.id == id && subscription.is_enabled) else { return Ok(()) };
@@ -69,15 +61,6 @@ pub(in crate::session) async fn run_subscription(database: &Arc<Database>, run: 
         }
     }
     worker.save_checkpoint().and(outcome)
-}
-
-async fn wait_for_lock(database: &Database, run: &Run) -> ObjectLocks {
-    loop {
-        if let Ok(Some(lock)) = claim(&*database.kv, lock_name(run.job.spec.oid()), job_pid(&run.job), LockWait::NoWait).await {
-            return lock;
-        }
-        sleep(CLAIM_EVERY + CLAIM_STAGGER.0 * (database.kv.node().0 % CLAIM_STAGGER.1)).await;
-    }
 }
 
 pub(super) struct Worker {
@@ -147,7 +130,7 @@ impl Worker {
     }
 
     /// Fails unless the position is still `expected`. It then stays so until the open transaction ends.
-    pub async fn lock_position(&self, txn: &mut Txn, expected: Position) -> Result<()> {
+    pub(crate) async fn lock_position(&self, txn: &mut Txn, expected: Position) -> Result<()> {
         match state::lock::<Position>(txn, &self.subscription.id.to_be_bytes()).await? == Some(expected) {
             true => Ok(()),
             false => Err(SqlError::new(SqlState::SERIALIZATION_FAILURE, "the subscription was altered, or another node has taken it over")),

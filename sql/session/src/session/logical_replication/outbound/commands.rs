@@ -7,11 +7,11 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use meridian_clock::Timestamp;
 use meridian_sql_ddl::boolean_option;
+use meridian_txn::ObjectLocks;
 use meridian_txn::api::LockWait;
-use meridian_txn::{ObjectLocks, Txn};
 
+use super::super::REPLICATION_PARAMETER;
 use super::super::pgoutput::Lsn;
-use super::super::{REPLICATION_PARAMETER, reader};
 use super::consumer::{Consumer, Output, invalid, table_names};
 use super::positions::{head, position_after};
 use super::slot_reader::SlotReader;
@@ -36,14 +36,8 @@ const TEMPORARY_SLOTS_MAX: usize = 16;
 /// The state of a session that was opened with `replication=database`.
 #[derive(Default)]
 pub(in crate::session) struct ReplicationConnection {
-    temporary_slots: BTreeMap<String, TemporarySlot>,
-}
-
-enum TemporarySlot {
-    /// The lock of its row. The job of the change log removes a row that is not locked.
-    Stored(Arc<ObjectLocks>),
-    /// Before cluster version 10: an open transaction at its position.
-    Local(parking_lot::Mutex<Box<Txn>>),
+    /// The lock of each temporary slot's row. The job of the change log removes a row that is not locked.
+    temporary_slots: BTreeMap<String, Arc<ObjectLocks>>,
 }
 
 impl ReplicationConnection {
@@ -145,10 +139,7 @@ impl Session {
             }
             Command::DropSlot { name, waits } => {
                 match self.temporary_slots().remove(&name) {
-                    Some(TemporarySlot::Stored(lock)) => {
-                        slots::remove_locked(&self.db, &slots::temporary_name(&name, self.pid), &lock).await?
-                    }
-                    Some(TemporarySlot::Local(_)) => {}
+                    Some(lock) => slots::remove_locked(&self.db, &slots::temporary_name(&name, self.pid), &lock).await?,
                     None => slots::remove(&self.db, &name, self.pid, if waits { LockWait::Block(None) } else { HANDOVER }).await?,
                 }
                 "DROP_REPLICATION_SLOT"
@@ -158,7 +149,7 @@ impl Session {
         sink.complete(tag).await.map(|()| None)
     }
 
-    fn temporary_slots(&mut self) -> &mut BTreeMap<String, TemporarySlot> {
+    fn temporary_slots(&mut self) -> &mut BTreeMap<String, Arc<ObjectLocks>> {
         &mut self.replication.get_or_insert_default().temporary_slots
     }
 
@@ -188,22 +179,16 @@ impl Session {
         if is_temporary && self.temporary_slots().len() >= TEMPORARY_SLOTS_MAX {
             return Err(SqlError::new(SqlState::CONFIGURATION_LIMIT_EXCEEDED, "all replication slots are in use"));
         }
-        let has_log = db.kv.change_store().is_some();
-        if is_temporary && !has_log {
-            let at = self.slot_snapshot(is_used).await?;
-            self.temporary_slots().insert(name.to_owned(), TemporarySlot::Local(reader(&*db.kv, Some(at)).into()));
-            return Ok((at, position_after(at)));
-        }
         let row = if is_temporary { slots::temporary_name(name, pid) } else { name.to_owned() };
         let lock = slots::lock(&db, &row, pid, HANDOVER).await?;
-        if let Some((_, list)) = options.iter().find(|(option, _)| has_log && option == "tables") {
+        if let Some((_, list)) = options.iter().find(|(option, _)| option == "tables") {
             let (row, tables) = (row.clone(), table_names(list)?);
             recorded_tables::edit(&db, (of, true), move |slots| _ = slots.insert(row.clone(), tables.clone())).await?;
         }
         let created = slots::create(&db, &row, (of, pid), Box::pin(self.slot_snapshot(is_used))).await?;
         slots::confirm_lock(&lock).await?;
         if is_temporary {
-            self.temporary_slots().insert(name.to_owned(), TemporarySlot::Stored(Arc::new(lock)));
+            self.temporary_slots().insert(name.to_owned(), Arc::new(lock));
         }
         Ok(created)
     }
@@ -214,9 +199,8 @@ impl Session {
             return Err(SqlError::new(SqlState::ACTIVE_SQL_TRANSACTION, "START_REPLICATION cannot run inside a transaction block"));
         }
         let (db, of, pid, mut lock, mut slot) = (self.db.clone(), self.database, self.pid, Arc::default(), None);
-        match name.map(|name| (self.temporary_slots().get_mut(&name), name)) {
-            Some((Some(TemporarySlot::Local(txn)), _)) => from = from.max(position_after(txn.get_mut().read_timestamp())),
-            Some((Some(TemporarySlot::Stored(held)), name)) => {
+        match name.map(|name| (self.temporary_slots().get(&name), name)) {
+            Some((Some(held), name)) => {
                 lock = held.clone();
                 let row = slots::temporary_name(&name, pid);
                 slot = Some((row.clone(), slots::find(&db, &row).await?.ok_or_else(|| slots::missing(&name))?));

@@ -34,7 +34,7 @@ fn has_published_tables(catalog: &CatalogSnapshot) -> bool {
 
 /// The job exists from the first publication or slot on.
 pub(in crate::session) async fn change_log_jobs(database: &Database, catalog: &CatalogSnapshot) -> Result<Vec<JobSpec>> {
-    let is_needed = database.kv.change_store().is_some() && (has_published_tables(catalog) || change_log::has_begun(database).await?);
+    let is_needed = has_published_tables(catalog) || change_log::has_begun(database).await?;
     let spec = || JobSpec::new(JobKind::ChangeLog, 0, (ROOT_ROLE_OID, 0), "order and trim published changes");
     Ok(is_needed.then(|| spec().with_schedule(Schedule::Continuous)).into_iter().collect())
 }
@@ -62,7 +62,7 @@ async fn maintain_forever(database: &Arc<Database>, pid: i32) -> Result<()> {
     loop {
         let log_head = head(&*database.kv, None).await?;
         let slots = state::slots(&mut *reader(&*database.kv, None)).await?;
-        let (catalog, store) = (present_catalog(database).await?, change_log::store_of(database)?);
+        let (catalog, store) = (present_catalog(database).await?, database.kv.change_store());
         let limits = Limits {
             slot_bytes_max: retention::slot_bytes_max(&catalog),
             room: store.scarce_room(),

@@ -70,7 +70,7 @@ pub(super) async fn lsn_at(kv: &Kv, at: Timestamp, least: u64) -> Result<u64> {
 /// When the head had this LSN, or else the last lower one: a binary search in its versions.
 async fn time_of_head(kv: &Kv, lsn: u64) -> Result<Timestamp> {
     let now = kv.now();
-    let oldest = now.minus(kv.change_store().map(|store| store.retention()).unwrap_or_default());
+    let oldest = now.minus(kv.change_store().retention());
     let (mut low, mut high, mut probe, mut found) = (oldest.as_raw(), now.as_raw() + 1, now.as_raw(), None);
     while low < probe {
         match head(kv, Some(Timestamp::from_raw(probe))).await {

@@ -103,10 +103,10 @@ impl SlotReader {
         Ok(())
     }
 
-    /// Does nothing while the cluster's version or a long writer prevents it.
+    /// Does nothing while a long writer prevents it.
     async fn try_switch_to_log(&mut self) -> Result<()> {
         let Consumer { database, of, .. } = &self.consumer;
-        let Some(name) = self.slot.as_ref().filter(|_| self.start.is_none() && database.kv.change_store().is_some()) else { return Ok(()) };
+        let Some(name) = self.slot.as_ref().filter(|_| self.start.is_none()) else { return Ok(()) };
         if !self.is_recorded(name).await? {
             let wanted = (!matches!(self.output.selection, Selection::Publications(_))).then(|| (name.clone(), self.output.tables.clone()));
             let add = move |slots: &mut SlotTables| {

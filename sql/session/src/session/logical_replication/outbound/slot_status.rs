@@ -77,8 +77,6 @@ pub(in crate::session::logical_replication) async fn protect_slots(database: &Da
     let reads: Vec<_> = slots.values().map(|slot| lag_of(kv, slot, (&log_head, read_at))).collect();
     let lags = try_join_all(reads).await?;
     *database.replication_gauges.slots.lock() = lags;
-    if let Some(store) = kv.change_store() {
-        store.note_oldest_position(log::oldest_position(&mut *reader(kv, Some(read_at))).await?);
-    }
+    kv.change_store().note_oldest_position(log::oldest_position(&mut reader(kv, Some(read_at))).await?);
     Ok(())
 }

@@ -13,7 +13,6 @@ use super::change_log;
 use super::positions::{head, position_after, times_of};
 use super::recorded_tables::present_definitions;
 use crate::catalog::descriptor::Oid;
-use crate::catalog::replication;
 use crate::catalog::replication::log::is_lsn;
 use crate::catalog::replication::state::{self, Slot, SystemIdentifier};
 use crate::error::{Result, SqlError, SqlState};
@@ -45,9 +44,6 @@ pub(super) fn check_allowed(database: &Database, role: Oid) -> Result<()> {
     let catalog = database.catalog.latest();
     if !catalog.role(role).is_some_and(|role| role.superuser || role.replication) {
         return Err(refused("must be superuser or replication role to use replication slots"));
-    }
-    if !catalog.forms.allows(replication::SINCE) {
-        return Err(SqlError::unsupported("logical replication before the cluster's upgrade is complete"));
     }
     Ok(())
 }
@@ -111,7 +107,7 @@ pub(super) async fn create(
 ) -> Result<(Timestamp, u64)> {
     let (definitions, mut slot) = (present_definitions(database, of).await?, Slot::default());
     let is_unpublished = definitions.publications.is_empty();
-    let snapshot = if database.kv.change_store().is_some() && (is_unpublished || definitions.recording.is_some()) {
+    let snapshot = if is_unpublished || definitions.recording.is_some() {
         let start = slot.start.insert(change_log::start_at_snapshot(database, (of, pid), take_snapshot).await?);
         start.is_provisional = is_unpublished && !definitions.recording.is_some_and(|slots| slots.contains_key(name));
         start.snapshot

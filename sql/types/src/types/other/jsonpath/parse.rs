@@ -389,11 +389,6 @@ impl<'a> Parser<'a> {
         if conversion.is_none() && temporal.is_none() && name != "decimal" {
             return Err(self.unexpected());
         }
-        // A path is stored and sent to other nodes as its text, which a node of cluster version 7 could not read.
-        if crate::types::own::seen().is_some_and(|catalog| !catalog.allows_newer_values()) {
-            let error = SqlError::unsupported(format!("jsonpath item method .{name}() before cluster version 8"));
-            return Err(error.hint("Finish the upgrade of the cluster first."));
-        }
         self.advance()?;
         Ok(match (conversion, temporal) {
             (Some(method), _) => Item::Method(method),

@@ -24,5 +24,5 @@ mod writer;
 pub(super) use self::reader::LogReader;
 pub(in crate::session) use self::recorder::Recorders;
 pub(in crate::session) use self::sequencer::current_position;
-pub(super) use self::sequencer::{extend, has_begun, snapshot_now, start_at_snapshot, store_of, translate, trim};
+pub(super) use self::sequencer::{extend, has_begun, snapshot_now, start_at_snapshot, translate, trim};
 pub(in crate::session) use self::writer::{SentMessages, emit_message};

@@ -12,7 +12,6 @@ use super::super::frames::{FrameSender, REPORT_EVERY};
 use super::super::positions::lost;
 use super::super::yield_to_keepalives;
 use super::decoder::Decoder;
-use super::sequencer::store_of;
 use crate::catalog::replication::log::{self, Head, Transaction};
 use crate::catalog::replication::state;
 use crate::error::{Result, SqlError};
@@ -101,7 +100,7 @@ impl LogReader {
             for _ in 0..chunks {
                 if read.len() == 0 {
                     yield_to_keepalives(&self.consumer.cancel).await?;
-                    read = store_of(&self.consumer.database)?.read_chunks(take_batch(&mut unread)).await?.into_iter();
+                    read = self.consumer.database.kv.change_store().read_chunks(take_batch(&mut unread)).await?.into_iter();
                 }
                 records.push(&read.next().flatten().ok_or_else(trimmed)?);
                 while let Some(record) = records.next_record()? {

@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 use meridian_clock::Timestamp;
 use meridian_storage::Version;
 use meridian_txn::Txn;
-use meridian_txn::api::{ChangeStore, LockMode, LockWait, ObjectLock, Queueing, RecordedCommit, SessionId};
+use meridian_txn::api::{LockMode, LockWait, ObjectLock, Queueing, RecordedCommit, SessionId};
 
 use super::super::positions::{consumed_at, head, lsn_at, position_after, times_of};
 use super::format::{self, Label};
@@ -29,11 +29,6 @@ const IDLE_WRITE_EVERY: Duration = Duration::from_secs(10);
 /// The pause after a round that has ended below an undecided transaction.
 const UNDECIDED_PAUSE: Duration = Duration::from_millis(10);
 
-pub(in super::super) fn store_of(database: &Database) -> Result<&dyn ChangeStore> {
-    let unavailable = || meridian_txn::api::KvError::Unavailable("this node has not completed the cluster's upgrade".into()).into();
-    database.kv.change_store().ok_or_else(unavailable)
-}
-
 /// The lock of O4.
 pub(super) fn commit_lock(database: Oid, mode: LockMode) -> ObjectLock {
     ObjectLock { object: [&b"C"[..], &database.to_be_bytes()].concat().into(), mode }
@@ -43,7 +38,7 @@ pub(super) fn commit_lock(database: Oid, mode: LockMode) -> ObjectLock {
 pub(in super::super) async fn has_begun(database: &Database) -> Result<bool> {
     let catalog = database.catalog.latest();
     let has_recorded = catalog.databases.values().any(|descriptor| Definitions::of(descriptor).is_ok_and(|all| all.recording.is_some()));
-    Ok(database.kv.change_store().is_some() && (has_recorded || head(&*database.kv, None).await?.lsn > 0))
+    Ok(has_recorded || head(&database.kv, None).await?.lsn > 0)
 }
 
 /// Runs one round.
@@ -62,7 +57,7 @@ async fn extend_to(database: &Database, position: Timestamp) -> Result<Head> {
 }
 
 async fn round(database: &Database, wanted: Option<Timestamp>) -> Result<Head> {
-    let (store, _turn) = (store_of(database)?, database.change_log_round.lock().await);
+    let (store, _turn) = (database.kv.change_store(), database.change_log_round.lock().await);
     let before = head(&*database.kv, None).await?;
     if wanted.is_some_and(|wanted| before.reached_at >= wanted) {
         return Ok(before);
@@ -120,7 +115,7 @@ pub(in crate::session) async fn current_position(database: &Database) -> Result<
     if !has_begun(database).await? {
         return Ok(database.kv.now().as_raw());
     }
-    Ok(extend_to(database, store_of(database)?.position_now()).await?.lsn)
+    Ok(extend_to(database, database.kv.change_store().position_now()).await?.lsn)
 }
 
 /// The position of the other kind, up to which a stream has the same transactions. `None`: it lies in the future, or there is no log.
@@ -153,7 +148,7 @@ pub(in super::super) async fn start_at_snapshot(
     start.snapshot = take_snapshot.await?;
     kv.wait_past(start.snapshot).await;
     // This fails if the lock was lost meanwhile.
-    locks.commit(&mut *reader(kv, None), false).await?;
+    locks.commit(&mut *reader(kv, None)).await?;
     drop(locks);
     let after = extend_to(database, start.snapshot).await?;
     // One byte further, so that no head has this LSN.
@@ -166,7 +161,7 @@ pub(in super::super) async fn start_at_snapshot(
 
 /// Removes the pages up to the LSN `consumed`, with their records. Below cluster version 11 also the old ones, whose pieces older nodes expire.
 pub(in super::super) async fn trim(database: &Database, consumed: u64) -> Result<()> {
-    let (kv, store) = (&*database.kv, store_of(database)?);
+    let (kv, store) = (&*database.kv, database.kv.change_store());
     let expired = if kv.version().allows(Version::UNLIMITED_SLOT_AGE) { Timestamp::ZERO } else { kv.now().minus(store.retention()) };
     let mut position = head(kv, None).await?.trimmed.1;
     loop {

@@ -61,9 +61,6 @@ pub(in crate::session) async fn emit_message(
         [Datum::Bool(flag), Datum::Text(prefix), Datum::Bytea(content), ..] => (*flag, prefix, &content[..]),
         _ => return Err(SqlError::internal("a logical message of another type")),
     };
-    if database.kv.change_store().is_none() {
-        return Err(SqlError::unsupported("pg_logical_emit_message() before the cluster's upgrade is complete"));
-    }
     let message = Change::Message { is_transactional, prefix: prefix.to_string(), content: Bytes::copy_from_slice(content) };
     let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one((prefix.as_bytes(), content));
     // Before the log has begun, no slot can get the message.

@@ -8,7 +8,7 @@
 //!   operations        which changes a publication gets that has only some of insert, update and delete
 //!   schema_change     a transaction that changes published tables, and may move their rows to other storage
 //!   moved_rows        the difference between a table's rows before and after such a move
-//!   writer_checks     before cluster version 10, transactions that cannot be published are refused
+//!   writer_checks     until an old slot reaches the change log, transactions that cannot be published are refused
 //!   transient_rows    rows that come to a key and go from it in one transaction
 //!   unique_keys       updates that take a unique key from each other
 //!   encoder           changes as messages
