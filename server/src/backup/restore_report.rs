@@ -46,7 +46,7 @@ pub(super) async fn describe(restore: &Restore<'_, '_>, is_newest: bool) -> Resu
         let renamed =
             if *name == database.name { "" } else { ", and in this copy each also needs cron.alter_job(jobid, database := name)" };
         note((!ids.is_empty()).then(|| format!("scheduled jobs are paused; {resume} resumes them{renamed}")));
-        let Definitions { publications, subscriptions, .. } = Definitions::of(database)?;
+        let Definitions { publications, subscriptions, .. } = database.replication.clone();
         let subscriptions = list(subscriptions.into_iter().map(|subscription| subscription.name).collect());
         let publications = list(publications.into_iter().map(|publication| publication.name).collect());
         if reader.database.is_some() {

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 
 use crate::catalog::companion::CompanionState;
-use crate::catalog::descriptor::{Oid, StorageOption};
+use crate::catalog::descriptor::{Oid, RelationDescriptor};
+use crate::catalog::locality::regional_sequence::KeyOwnership;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::store::Descriptor;
 use crate::catalog::xmin::XminTracking;
@@ -43,8 +44,10 @@ pub enum Change<'a> {
     Codebook(Oid, CodebookChange),
     /// The end of a statement that has changed these relations.
     RegionKeys(&'a Altered),
-    /// A relation gets an internal option.
-    StoreOption(Oid, StorageOption),
+    /// A sequence gets counters in these regions.
+    CounterRegions(Oid, Vec<i32>),
+    /// The keys of a table get owners, or lose them.
+    KeyOwnership(Oid, Option<KeyOwnership>),
     /// All temporary objects go, and what depends on them.
     DiscardTemporary,
     /// These go without a word, and what depends on them.
@@ -97,7 +100,14 @@ impl DdlRun<'_> {
             Change::MarkPadded { table } => Box::pin(self.conform_padded_columns(table)).await?,
             Change::Codebook(table, change) => Box::pin(self.change_codebook(table, change)).await?,
             Change::RegionKeys(altered) => self.settle_region_keys(altered)?,
-            Change::StoreOption(relation, option) => self.store_option(relation, option)?,
+            Change::CounterRegions(id, counter_regions) => {
+                let sequence = RelationDescriptor { counter_regions, ..self.current(id)? };
+                self.changes.put_relation(sequence);
+            }
+            Change::KeyOwnership(id, key_ownership) => {
+                let table = RelationDescriptor { key_ownership, ..self.current(id)? };
+                self.changes.put_relation(table);
+            }
             Change::DiscardTemporary => {
                 let before = self.changes.snapshot().clone();
                 self.discard_temporary_schema()?;

@@ -15,7 +15,7 @@ use meridian_txn::api::span_config::borders::border_key;
 use meridian_txn::api::span_config::span_config_rows;
 use meridian_txn::api::{CountState, Expect, LockStrength, LockWait, Locking};
 
-use super::colocation::{Buckets, area, ordinary_key};
+use super::colocation::{area, ordinary_key};
 use super::descriptor::{FIRST_USER_OID, Oid, RelationDescriptor, RelationKind};
 use super::follow::{each_row, oid_at_end, read_version};
 use super::garbage::Garbage;
@@ -44,7 +44,7 @@ pub fn storage_of(key: &[u8]) -> Option<Oid> {
 /// The keys that may hold the rows and index entries of a relation. A co-located table also has keys in the buckets of its database.
 pub fn storage_spans(relation: &RelationDescriptor) -> Vec<Span> {
     let Some(table) = relation.table() else { return Vec::new() };
-    let buckets = Buckets::of(&table.primary).map(|buckets| area(buckets.database));
+    let buckets = table.primary.buckets.map(|buckets| area(buckets.database));
     [table_prefix(table.storage_id)].into_iter().chain(buckets).map(Span::prefix).collect()
 }
 

@@ -209,7 +209,7 @@ impl CatalogChanges {
         self.placing.note(kind, oid, &then, &self.snapshot);
         if kind == Kind::Relation {
             let tables = [&then, &self.snapshot].map(|snapshot| snapshot.relations.get(&oid).and_then(|relation| relation.table()));
-            self.buckets.extend(tables.into_iter().flatten().filter_map(|table| Some((table.storage_id, Buckets::of(&table.primary)?))));
+            self.buckets.extend(tables.into_iter().flatten().filter_map(|table| Some((table.storage_id, table.primary.buckets?))));
             let [old, new] = tables.map(|table| table.into_iter().flat_map(super::sharding::range_boundaries).collect::<BTreeSet<Key>>());
             old.difference(&new).for_each(|gone| _ = self.boundaries.remove(gone));
             self.boundaries.extend(new.difference(&old).cloned());

@@ -11,29 +11,46 @@
 //!
 //! Both are postcard, which has no field names: the lists below keep their fields, types and order. A new field of a descriptor goes into a
 //! new tail, under the next number and with the cluster version that introduces it.
+//!
+//! Seven fields are stored as text, in entries behind a user's options or settings. No descriptor in memory has these entries, and no new field
+//! is stored in this way:
+//!
+//! ```text
+//!   index      @companion        pending | complete
+//!              @buckets          database count regions
+//!              @codebook         an EncodedCodebook
+//!   relation   @ttl_expression   pinned SQL
+//!              @counters         region …
+//!              @key_owners       column floor region …
+//!   database   @replication      Base64 of definitions [‖ row filters [‖ recorded tables]]
+//! ```
 
 use std::collections::BTreeMap;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use meridian_storage::Version;
-use meridian_storage::grown::{self, Fields, TooEarly, Writer};
+use meridian_storage::grown::{self, Fields, Writer};
 use serde::ser::SerializeStruct;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::advice::{ColumnAdvice, ReplicaIdentity};
 use super::collation::CollationDescriptor;
+use super::colocation::Buckets;
+use super::companion::CompanionState;
 use super::descriptor::*;
+use super::locality::regional_sequence::KeyOwnership;
 use super::locality::{Regions, TableLocality, Zone};
 use super::not_null::NotNullOptions;
 use super::partition::BoundOrder;
+use super::replication::Definitions;
 use super::sort_keys::SortKeys;
-use super::store::Descriptor;
+use super::store::{Descriptor, encode};
+use super::vector_index::EncodedCodebook;
 use crate::error::{Result, SqlError, SqlState};
 use crate::privileges::{AclItem, DefaultGrants, Grants, Membership, Policy, RowSecurity, StoredSetting};
 use crate::types::DataType;
-
-/// What the fields up to cluster version 10 wait for: nothing, because every node that runs SQL knows them.
-const RELEASED: Version = Version::OLDEST;
 
 /// The number of the tail among the fields behind a head.
 const TAIL_FIELD: u32 = 1;
@@ -83,6 +100,15 @@ const MEMBERSHIP_OPTIONS_FIELD: u32 = 44;
 
 /// The number of the field with the options of a table's checks.
 const CHECK_OPTIONS_FIELD: u32 = 65;
+
+/// The names of the entries among options and settings that hold fields.
+const COMPANION: &str = "@companion";
+const BUCKETS: &str = "@buckets";
+const CODEBOOK: &str = "@codebook";
+const TTL_EXPRESSION: &str = "@ttl_expression";
+const COUNTERS: &str = "@counters";
+const KEY_OWNERS: &str = "@key_owners";
+const REPLICATION: &str = "@replication";
 
 /// Implements `Serialize` and `Deserialize` for a descriptor's head, and defines the struct of its tail under the given serde name.
 /// Transient fields are in neither head nor tail. A field of the descriptor that is in none of the three lists is a compile error.
@@ -152,7 +178,7 @@ stored_form! {
         system_columns: BTreeMap<(Oid, u32), Vec<AclItem>>,
         collations: Vec<CollationDescriptor>,
     }
-    transient { type_options, locale, has_simple_citext_folding, is_unmarked_template, is_sql_ascii, event_triggers }
+    transient { type_options, locale, has_simple_citext_folding, is_unmarked_template, is_sql_ascii, event_triggers, replication }
 }
 
 stored_form! {
@@ -226,7 +252,7 @@ stored_form! {
         zone: Option<Box<Zone>>,
         replica_identity: ReplicaIdentity,
     }
-    transient { key_options, check_options, column_order, triggers, within, xmin_tracking, on_commit }
+    transient { key_options, check_options, column_order, triggers, within, xmin_tracking, on_commit, ttl_expression, counter_regions, key_ownership }
 }
 
 stored_form! {
@@ -286,7 +312,7 @@ stored_form! {
         beside: Vec<u32>,
         clustered: bool,
     }
-    transient { sort_keys, damaged, without_overlaps }
+    transient { sort_keys, damaged, without_overlaps, buckets, encoded_codebook, companion }
 }
 
 /// The tails of a relation and of its columns and indexes. Columns and indexes with a default tail are left out.
@@ -306,9 +332,9 @@ impl RelationTails {
             RelationKind::Sequence(_) => &[],
         };
         let columns = columns.iter().map(|column| (column.id, ColumnTail::of(column)));
-        let indexes = relation.table().into_iter().flat_map(TableDescriptor::all_indexes).map(|index| (index.id, IndexTail::of(index)));
+        let indexes = relation.table().into_iter().flat_map(TableDescriptor::all_indexes).map(|index| (index.id, index_tail(index)));
         RelationTails {
-            relation: RelationTail::of(relation),
+            relation: relation_tail(relation),
             columns: columns.filter(|(_, tail)| *tail != ColumnTail::default()).collect(),
             indexes: indexes.filter(|(_, tail)| *tail != IndexTail::default()).collect(),
         }
@@ -330,6 +356,108 @@ impl RelationTails {
             self.columns.remove(&column.id).unwrap_or_default().apply(column);
         }
     }
+}
+
+/// Writes a field that every node which runs SQL knows. A field of a later version names that version to [`Writer::field`] itself.
+fn put<T: Serialize + Default + PartialEq>(writer: &mut Writer, number: u32, value: &T) -> Result<()> {
+    writer.field(Version::OLDEST, number, value).map_err(|early| SqlError::internal(early.to_string()))
+}
+
+fn add_entry(options: &mut Vec<StorageOption>, name: &str, value: Option<String>) {
+    options.extend(value.map(|value| (name.to_owned(), value)));
+}
+
+/// Removes an entry and parses its value.
+fn take_entry<T>(options: &mut Vec<StorageOption>, name: &str, parse: impl FnOnce(String) -> Option<T>) -> postcard::Result<Option<T>> {
+    let Some(at) = options.iter().position(|(own, _)| own == name) else { return Ok(None) };
+    parse(options.remove(at).1).map(Some).ok_or(postcard::Error::DeserializeBadEncoding)
+}
+
+fn index_tail(index: &IndexDescriptor) -> IndexTail {
+    let mut tail = IndexTail::of(index);
+    let companion = index.companion.map(|state| match state {
+        CompanionState::Pending => "pending",
+        CompanionState::Complete => "complete",
+    });
+    add_entry(&mut tail.options, COMPANION, companion.map(str::to_owned));
+    add_entry(&mut tail.options, BUCKETS, index.buckets.map(Buckets::text));
+    add_entry(&mut tail.options, CODEBOOK, index.encoded_codebook.as_ref().map(|codebook| codebook.0.to_string()));
+    tail
+}
+
+fn read_index_entries(index: &mut IndexDescriptor) -> postcard::Result<()> {
+    index.companion = take_entry(&mut index.options, COMPANION, |text| match text.as_str() {
+        "pending" => Some(CompanionState::Pending),
+        "complete" => Some(CompanionState::Complete),
+        _ => None,
+    })?;
+    index.buckets = take_entry(&mut index.options, BUCKETS, |text| Buckets::decode(text.as_bytes()))?;
+    index.encoded_codebook = take_entry(&mut index.options, CODEBOOK, |text| Some(EncodedCodebook(text.into())))?;
+    Ok(())
+}
+
+fn regions_text(regions: &[i32]) -> String {
+    regions.iter().map(i32::to_string).collect::<Vec<_>>().join(" ")
+}
+
+fn parse_regions<'a>(words: impl Iterator<Item = &'a str>) -> Option<Vec<i32>> {
+    words.map(|word| word.parse().ok()).collect()
+}
+
+fn relation_tail(relation: &RelationDescriptor) -> RelationTail {
+    let mut tail = RelationTail::of(relation);
+    let counters = (!relation.counter_regions.is_empty()).then(|| regions_text(&relation.counter_regions));
+    let owners = relation.key_ownership.as_ref().map(|own| format!("{} {} {}", own.column, own.floor, regions_text(&own.regions)));
+    add_entry(&mut tail.options, TTL_EXPRESSION, relation.ttl_expression.clone());
+    add_entry(&mut tail.options, COUNTERS, counters);
+    add_entry(&mut tail.options, KEY_OWNERS, owners);
+    tail
+}
+
+fn read_relation_entries(relation: &mut RelationDescriptor) -> postcard::Result<()> {
+    let options = &mut relation.options;
+    relation.ttl_expression = take_entry(options, TTL_EXPRESSION, Some)?;
+    relation.counter_regions = take_entry(options, COUNTERS, |text| parse_regions(text.split_whitespace()))?.unwrap_or_default();
+    relation.key_ownership = take_entry(options, KEY_OWNERS, |text| {
+        let mut words = text.split_whitespace();
+        Some(KeyOwnership { column: words.next()?.parse().ok()?, floor: words.next()?.parse().ok()?, regions: parse_regions(words)? })
+    })?;
+    let RelationKind::Table(table) = &mut relation.kind else { return Ok(()) };
+    std::iter::once(&mut table.primary).chain(&mut table.indexes).try_for_each(read_index_entries)
+}
+
+fn database_tail(database: &DatabaseDescriptor) -> Result<DatabaseTail> {
+    let mut tail = DatabaseTail::of(database);
+    let all = &database.replication;
+    if *all == Definitions::default() {
+        return Ok(tail);
+    }
+    let mut bytes = encode(all)?.to_vec();
+    let filters: Vec<_> = all.publications.iter().map(|publication| &publication.row_filters).collect();
+    if all.recording.is_some() || filters.iter().any(|filters| !filters.is_empty()) {
+        bytes.extend(encode(&filters)?);
+    }
+    if let Some(slots) = &all.recording {
+        bytes.extend(encode(slots)?);
+    }
+    // No statement can set an entry of a database that names a database.
+    tail.settings.push(StoredSetting { database: Some(database.id), name: REPLICATION.into(), value: BASE64.encode(bytes) });
+    Ok(tail)
+}
+
+fn read_replication(database: &mut DatabaseDescriptor) -> postcard::Result<()> {
+    let Some(at) = database.settings.iter().position(|setting| setting.database.is_some() && setting.name == REPLICATION) else {
+        return Ok(());
+    };
+    let bytes = BASE64.decode(database.settings.remove(at).value).map_err(|_| postcard::Error::DeserializeBadEncoding)?;
+    let (mut all, rest) = postcard::take_from_bytes::<Definitions>(&bytes)?;
+    if !rest.is_empty() {
+        let (filters, rest) = postcard::take_from_bytes::<Vec<BTreeMap<Oid, String>>>(rest)?;
+        all.recording = (!rest.is_empty()).then(|| postcard::from_bytes(rest)).transpose()?;
+        all.publications.iter_mut().zip(filters).for_each(|(publication, filters)| publication.row_filters = filters);
+    }
+    database.replication = all;
+    Ok(())
 }
 
 /// The options of the columns that have any, by id.
@@ -362,18 +490,18 @@ fn bound_orders_of(relation: &RelationDescriptor) -> BTreeMap<u32, BoundOrder> {
     columns.filter_map(|column| Some((column.id, column.bound_order.clone()?))).collect()
 }
 
-fn write_fields_of_18(relation: &RelationDescriptor, writer: &mut Writer) -> std::result::Result<(), TooEarly> {
+fn write_fields_of_18(relation: &RelationDescriptor, writer: &mut Writer) -> Result<()> {
     let columns = crate::rights::check::columns(relation);
     let computed: Vec<u32> = columns.iter().filter(|column| column.is_virtual).map(|column| column.id).collect();
-    writer.field(RELEASED, VIRTUAL_COLUMNS_FIELD, &computed)?;
+    put(writer, VIRTUAL_COLUMNS_FIELD, &computed)?;
     let named = columns.iter().filter(|column| column.not_null_options != NotNullOptions::default());
     let named: BTreeMap<u32, NotNullOptions> = named.map(|column| (column.id, column.not_null_options.clone())).collect();
-    writer.field(RELEASED, NOT_NULL_FIELD, &named)?;
+    put(writer, NOT_NULL_FIELD, &named)?;
     let indexes = relation.table().into_iter().flat_map(|table| &table.indexes);
     let temporal: Vec<u32> = indexes.filter(|index| index.without_overlaps).map(|index| index.id).collect();
-    writer.field(RELEASED, WITHOUT_OVERLAPS_FIELD, &temporal)?;
-    writer.field(RELEASED, CHECK_OPTIONS_FIELD, &relation.check_options)?;
-    writer.field(RELEASED, KEY_OPTIONS_FIELD, &relation.key_options)
+    put(writer, WITHOUT_OVERLAPS_FIELD, &temporal)?;
+    put(writer, CHECK_OPTIONS_FIELD, &relation.check_options)?;
+    put(writer, KEY_OPTIONS_FIELD, &relation.key_options)
 }
 
 fn read_fields_of_18(relation: &mut RelationDescriptor, fields: &mut Fields) -> postcard::Result<()> {
@@ -395,9 +523,8 @@ fn read_fields_of_18(relation: &mut RelationDescriptor, fields: &mut Fields) -> 
 impl Descriptor {
     /// The bytes that are stored, in a cluster at version `active`: the head, then the tail.
     pub(super) fn to_stored(&self, active: Version) -> Result<Bytes> {
-        let too_early = |early: TooEarly| SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, early.to_string());
         let mut writer = Writer::new(self, active).map_err(|e| SqlError::internal(format!("encoding for the catalog: {e}")))?;
-        self.write_tail(&mut writer).map_err(too_early)?;
+        self.write_tail(&mut writer)?;
         Ok(writer.finish().into())
     }
 
@@ -410,34 +537,34 @@ impl Descriptor {
         if fields.all_taken() { Ok(descriptor) } else { Err(damaged("it has fields of a newer release".into())) }
     }
 
-    fn write_tail(&self, writer: &mut Writer) -> std::result::Result<(), TooEarly> {
+    fn write_tail(&self, writer: &mut Writer) -> Result<()> {
         match self {
             Descriptor::Database(database) => {
-                writer.field(RELEASED, TAIL_FIELD, &DatabaseTail::of(database))?;
-                writer.field(RELEASED, OPTIONS_FIELD, &database.type_options)?;
-                writer.field(RELEASED, LOCALE_FIELD, &database.locale)?;
-                writer.field(RELEASED, SQL_ASCII_FIELD, &database.is_sql_ascii)?;
-                writer.field(RELEASED, CITEXT_FOLDING_FIELD, &database.has_simple_citext_folding)?;
-                writer.field(RELEASED, UNMARKED_TEMPLATE_FIELD, &database.is_unmarked_template)?;
-                writer.field(RELEASED, EVENT_TRIGGERS_FIELD, &database.event_triggers)
+                put(writer, TAIL_FIELD, &database_tail(database)?)?;
+                put(writer, OPTIONS_FIELD, &database.type_options)?;
+                put(writer, LOCALE_FIELD, &database.locale)?;
+                put(writer, SQL_ASCII_FIELD, &database.is_sql_ascii)?;
+                put(writer, CITEXT_FOLDING_FIELD, &database.has_simple_citext_folding)?;
+                put(writer, UNMARKED_TEMPLATE_FIELD, &database.is_unmarked_template)?;
+                put(writer, EVENT_TRIGGERS_FIELD, &database.event_triggers)
             }
-            Descriptor::Schema(schema) => writer.field(RELEASED, TAIL_FIELD, &SchemaTail::of(schema)),
+            Descriptor::Schema(schema) => put(writer, TAIL_FIELD, &SchemaTail::of(schema)),
             Descriptor::Role(role) => {
-                writer.field(RELEASED, TAIL_FIELD, &RoleTail::of(role))?;
-                writer.field(RELEASED, MEMBERSHIP_OPTIONS_FIELD, &role.membership_options)
+                put(writer, TAIL_FIELD, &RoleTail::of(role))?;
+                put(writer, MEMBERSHIP_OPTIONS_FIELD, &role.membership_options)
             }
             Descriptor::Relation(relation) => {
-                writer.field(RELEASED, TAIL_FIELD, &RelationTails::of(relation))?;
+                put(writer, TAIL_FIELD, &RelationTails::of(relation))?;
                 write_fields_of_18(relation, writer)?;
-                writer.field(RELEASED, SORT_KEYS_FIELD, &sort_keys_of(relation))?;
-                writer.field(RELEASED, BOUND_ORDERS_FIELD, &bound_orders_of(relation))?;
-                writer.field(RELEASED, COLUMN_ORDER_FIELD, &relation.column_order)?;
-                writer.field(RELEASED, TRIGGERS_FIELD, &relation.triggers)?;
-                writer.field(RELEASED, XMIN_FIELD, &relation.xmin_tracking)?;
-                writer.field(RELEASED, OPTIONS_FIELD, &column_options(relation))?;
+                put(writer, SORT_KEYS_FIELD, &sort_keys_of(relation))?;
+                put(writer, BOUND_ORDERS_FIELD, &bound_orders_of(relation))?;
+                put(writer, COLUMN_ORDER_FIELD, &relation.column_order)?;
+                put(writer, TRIGGERS_FIELD, &relation.triggers)?;
+                put(writer, XMIN_FIELD, &relation.xmin_tracking)?;
+                put(writer, OPTIONS_FIELD, &column_options(relation))?;
                 let indexes = relation.table().into_iter().flat_map(|table| &table.indexes);
                 let damaged: Vec<u32> = indexes.filter(|index| index.damaged).map(|index| index.id).collect();
-                writer.field(RELEASED, DAMAGED_INDEXES_FIELD, &damaged)
+                put(writer, DAMAGED_INDEXES_FIELD, &damaged)
             }
             Descriptor::Comment(_) | Descriptor::Type(_) | Descriptor::Routines(_) | Descriptor::UserObjects(_) => Ok(()),
         }
@@ -447,6 +574,7 @@ impl Descriptor {
         match self {
             Descriptor::Database(database) => {
                 fields.take::<DatabaseTail>(TAIL_FIELD)?.apply(database);
+                read_replication(database)?;
                 database.type_options = fields.take(OPTIONS_FIELD)?;
                 database.locale = fields.take(LOCALE_FIELD)?;
                 database.is_sql_ascii = fields.take(SQL_ASCII_FIELD)?;
@@ -461,6 +589,7 @@ impl Descriptor {
             }
             Descriptor::Relation(relation) => {
                 fields.take::<RelationTails>(TAIL_FIELD)?.apply(relation);
+                read_relation_entries(relation)?;
                 read_fields_of_18(relation, fields)?;
                 read_sort_keys(relation, fields)?;
                 let mut orders: BTreeMap<u32, BoundOrder> = fields.take(BOUND_ORDERS_FIELD)?;
@@ -590,6 +719,91 @@ mod tests {
             &[5, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0],
         ];
         assert_tail(Descriptor::Relation(Box::new(table)), &tail.concat());
+    }
+
+    /// Checks that `typed` is stored as `with_entries` is, which has the entries that earlier releases kept in memory, and is read back.
+    fn assert_stored_as(typed: Descriptor, with_entries: Descriptor) {
+        let stored = with_entries.to_stored(Version::NEWEST).unwrap();
+        assert_eq!(typed.to_stored(Version::NEWEST).unwrap(), stored);
+        assert_eq!(Descriptor::from_stored(&stored).unwrap(), typed);
+    }
+
+    fn entries(all: &[(&str, &str)]) -> Vec<StorageOption> {
+        all.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
+    }
+
+    fn with_index(index: IndexDescriptor) -> Descriptor {
+        let table = TableDescriptor {
+            columns: vec![],
+            next_column: 1,
+            primary: IndexDescriptor { id: 1, ..index.clone() },
+            indexes: vec![IndexDescriptor { id: 2, ..index }],
+            next_index: 3,
+            checks: vec![],
+            foreign_keys: vec![],
+            referenced_by: vec![],
+            storage_id: 16_400,
+        };
+        Descriptor::Relation(Box::new(relation(RelationKind::Table(table))))
+    }
+
+    #[test]
+    fn the_fields_of_an_index_keep_their_entries() {
+        for (state, text) in [(CompanionState::Pending, "pending"), (CompanionState::Complete, "complete")] {
+            let typed = IndexDescriptor {
+                options: entries(&[("m", "8")]),
+                companion: Some(state),
+                buckets: Some(Buckets::new(5, 64, 3)),
+                // It is no codebook, which shows that reading a descriptor decodes none.
+                encoded_codebook: Some(EncodedCodebook("digest".into())),
+                ..IndexDescriptor::default()
+            };
+            let options = entries(&[("m", "8"), ("@companion", text), ("@buckets", "5 64 3"), ("@codebook", "digest")]);
+            assert_stored_as(with_index(typed), with_index(IndexDescriptor { options, ..IndexDescriptor::default() }));
+        }
+    }
+
+    #[test]
+    fn an_entry_is_read_at_any_position_and_refused_if_damaged() {
+        let read = |all: &[(&str, &str)]| {
+            let descriptor = with_index(IndexDescriptor { options: entries(all), ..IndexDescriptor::default() });
+            Descriptor::from_stored(&descriptor.to_stored(Version::NEWEST).unwrap())
+        };
+        let typed =
+            IndexDescriptor { options: entries(&[("m", "8")]), buckets: Some(Buckets::new(5, 64, 0)), ..IndexDescriptor::default() };
+        assert_eq!(read(&[("@buckets", "5 64 0"), ("m", "8")]).unwrap(), with_index(typed));
+        assert_eq!(read(&[("@buckets", "5 x")]).unwrap_err().code, SqlState::DATA_CORRUPTED);
+    }
+
+    #[test]
+    fn the_fields_of_a_relation_keep_their_entries() {
+        let typed = RelationDescriptor {
+            options: entries(&[("ttl", "on")]),
+            ttl_expression: Some("due".into()),
+            counter_regions: vec![1, 2, 4],
+            key_ownership: Some(KeyOwnership { column: 3, floor: -7, regions: vec![1, 2] }),
+            ..RelationDescriptor::default()
+        };
+        let options = entries(&[("ttl", "on"), ("@ttl_expression", "due"), ("@counters", "1 2 4"), ("@key_owners", "3 -7 1 2")]);
+        let with_entries = RelationDescriptor { options, ..RelationDescriptor::default() };
+        assert_stored_as(Descriptor::Relation(Box::new(typed)), Descriptor::Relation(Box::new(with_entries)));
+    }
+
+    #[test]
+    fn publications_keep_their_setting() {
+        let plain = crate::catalog::replication::Publication { id: 9, name: "p".into(), owner: 10, ..Default::default() };
+        let filtered = crate::catalog::replication::Publication { row_filters: [(7, "x".into())].into(), ..plain.clone() };
+        let definitions: &[u8] = &[1, 9, 1, b'p', 10, 0, 0, 0, 1, 1, 1, 1, 0, 0];
+        let cases: [(_, bool, &[u8]); 3] = [(plain.clone(), false, &[]), (filtered, false, &[1, 1, 7, 1, b'x']), (plain, true, &[1, 0, 0])];
+        for (publication, is_recorded, rest) in cases {
+            let replication =
+                Definitions { publications: vec![publication], subscriptions: vec![], recording: is_recorded.then(Default::default) };
+            let setting =
+                StoredSetting { database: Some(5), name: "@replication".into(), value: BASE64.encode([definitions, rest].concat()) };
+            let typed = DatabaseDescriptor { id: 5, replication, ..DatabaseDescriptor::default() };
+            let with_entry = DatabaseDescriptor { id: 5, settings: vec![setting], ..DatabaseDescriptor::default() };
+            assert_stored_as(Descriptor::Database(typed), Descriptor::Database(with_entry));
+        }
     }
 
     #[test]

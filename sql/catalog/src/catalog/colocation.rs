@@ -13,7 +13,7 @@ use bytes::Bytes;
 use meridian_storage::Span;
 use meridian_storage::key::{BUCKET_PREFIX, INDEX_PREFIX_BYTES, bucket_of};
 
-use super::descriptor::{IndexDescriptor, Oid, StorageOption, TableDescriptor};
+use super::descriptor::{IndexDescriptor, Oid, TableDescriptor};
 use super::keys::{index_prefix, table_prefix};
 use crate::error::Result;
 use crate::types::{DataType, Datum};
@@ -29,9 +29,6 @@ pub const COUNT_DEFAULT: u16 = 64;
 pub const COUNT_MAX: u16 = 1024;
 /// The bytes that all buckets of a database begin with.
 pub const AREA_PREFIX_BYTES: usize = 5;
-
-/// The entry of an index's options that holds its [`Buckets`]. Users neither see nor set it.
-const STORED: &str = "@buckets";
 
 /// The bytes in front of the ordinary key.
 pub type BucketPrefix = [u8; INDEX_PREFIX_BYTES];
@@ -53,18 +50,7 @@ impl Buckets {
         Buckets { database, count, regions }
     }
 
-    /// `None`: the index is not co-located.
-    pub fn of(index: &IndexDescriptor) -> Option<Buckets> {
-        index.options.iter().find(|option| is_hidden(option)).and_then(|(_, text)| Buckets::decode(text.as_bytes()))
-    }
-
-    /// Records the buckets of an index that has no entries yet, or more regions of one that has.
-    pub fn set(index: &mut IndexDescriptor, buckets: Option<Buckets>) {
-        index.options.retain(|option| !is_hidden(option));
-        index.options.extend(buckets.map(|buckets| (STORED.to_owned(), buckets.text())));
-    }
-
-    fn text(self) -> String {
+    pub(super) fn text(self) -> String {
         format!("{} {} {}", self.database, self.count, self.regions)
     }
 
@@ -133,11 +119,6 @@ pub fn supports(ty: DataType) -> bool {
     matches!(ty.stored(), DataType::INT2 | DataType::INT4 | DataType::INT8 | DataType::UUID | DataType::TEXT | DataType::VARCHAR)
 }
 
-/// Whether an option of an index is left out of the system catalog.
-pub fn is_hidden(option: &StorageOption) -> bool {
-    option.0 == STORED
-}
-
 /// The prefix of all buckets of a database.
 pub fn area(database: Oid) -> Vec<u8> {
     [&[BUCKET_PREFIX][..], &database.to_be_bytes()].concat()
@@ -151,7 +132,7 @@ pub fn ordinary_key(key: &[u8]) -> &[u8] {
 /// Where the entries of an index lie, ascending.
 pub fn index_spans(table: &TableDescriptor, index: &IndexDescriptor) -> Vec<Span> {
     let prefix = index_prefix(table.storage_id, index.id);
-    match Buckets::of(index) {
+    match index.buckets {
         Some(buckets) => buckets.spans(&prefix),
         None => vec![Span::prefix(prefix)],
     }
@@ -160,8 +141,8 @@ pub fn index_spans(table: &TableDescriptor, index: &IndexDescriptor) -> Vec<Span
 /// Where the rows and index entries of a table lie, ascending.
 pub fn table_spans(table: &TableDescriptor) -> Vec<Span> {
     let prefix = table_prefix(table.storage_id);
-    let in_buckets = Buckets::of(&table.primary).map(|buckets| buckets.spans(&prefix)).unwrap_or_default();
-    let has_ordinary = table.all_indexes().any(|index| Buckets::of(index).is_none());
+    let in_buckets = table.primary.buckets.map(|buckets| buckets.spans(&prefix)).unwrap_or_default();
+    let has_ordinary = table.all_indexes().any(|index| index.buckets.is_none());
     has_ordinary.then(|| Span::prefix(prefix)).into_iter().chain(in_buckets).collect()
 }
 

@@ -8,13 +8,12 @@
 
 use meridian_storage::{Key, Version};
 
-use super::descriptor::{IndexDescriptor, StorageOption, TableDescriptor};
+use super::descriptor::{IndexDescriptor, TableDescriptor};
 use super::large_values::in_index;
 
 /// The cluster version from which indexes have companions.
 pub const SINCE: Version = Version::INDEX_COMPANIONS;
 
-const OPTION: &str = "@companion";
 /// How a pinned text begins the name of a user's routine, operator or cast.
 const USER_OBJECTS: [&str; 3] = ["\"@f", "\"@o", "\"@c"];
 
@@ -37,24 +36,7 @@ pub fn companion_key(row: &[u8], index: u32) -> Option<Key> {
     in_index(row, companion_index(index)).map(Key::from)
 }
 
-/// Whether an option is the state of a companion, which users neither see nor set.
-pub fn is_companion_option(option: &StorageOption) -> bool {
-    option.0 == OPTION
-}
-
 impl IndexDescriptor {
-    /// `None`: the index has no companion.
-    pub fn companion(&self) -> Option<CompanionState> {
-        let (_, state) = self.options.iter().find(|option| is_companion_option(option))?;
-        Some(if state == "pending" { CompanionState::Pending } else { CompanionState::Complete })
-    }
-
-    /// Gives the index a companion, or changes its state.
-    pub fn set_companion(&mut self, state: CompanionState) {
-        self.options.retain(|option| !is_companion_option(option));
-        self.options.push((OPTION.to_owned(), if state == CompanionState::Pending { "pending" } else { "complete" }.to_owned()));
-    }
-
     /// Whether the index calls a user's routine.
     pub fn needs_companion(&self, table: &TableDescriptor) -> bool {
         let columns = self.keys.iter().filter_map(|key| table.column(key.column));
@@ -66,7 +48,7 @@ impl IndexDescriptor {
     /// Gives an index without entries the companion that it needs, if the cluster's `version` has them.
     pub fn add_companion(&mut self, table: &TableDescriptor, version: Version) {
         if version >= SINCE && self.needs_companion(table) {
-            self.set_companion(CompanionState::Complete);
+            self.companion = Some(CompanionState::Complete);
         }
     }
 }
@@ -74,6 +56,6 @@ impl IndexDescriptor {
 impl TableDescriptor {
     /// The ids of the table's companions.
     pub fn companions(&self) -> impl Iterator<Item = u32> {
-        self.indexes.iter().filter(|index| index.companion().is_some()).map(|index| companion_index(index.id))
+        self.indexes.iter().filter(|index| index.companion.is_some()).map(|index| companion_index(index.id))
     }
 }

@@ -85,6 +85,8 @@ pub struct DatabaseDescriptor {
     pub is_sql_ascii: bool,
     /// `CREATE EVENT TRIGGER`
     pub event_triggers: Vec<super::event_trigger::EventTrigger>,
+    /// `CREATE PUBLICATION` and `CREATE SUBSCRIPTION`
+    pub replication: super::replication::Definitions,
 }
 
 /// An extension. What it brings is built in.
@@ -234,6 +236,12 @@ pub struct RelationDescriptor {
     pub of_type: Option<Oid>,
     /// `WITH (…)`: of tables only shown; of views also `check_option`, `security_barrier`, `security_invoker`.
     pub options: Vec<StorageOption>,
+    /// The pinned form of the parameter `ttl_expiration_expression`.
+    pub ttl_expression: Option<String>,
+    /// Of a regional sequence: the numbers of the regions that have a counter.
+    pub counter_regions: Vec<i32>,
+    /// Which regions own the values of the primary key. It may be outdated: read it through `KeyOwners::of`.
+    pub key_ownership: Option<super::locality::regional_sequence::KeyOwnership>,
     /// The table holds the rows of a materialized view.
     pub materialized: Option<MaterializedQuery>,
     /// `PARTITION BY`
@@ -295,6 +303,9 @@ impl Default for RelationDescriptor {
             lockable: false,
             of_type: None,
             options: Vec::new(),
+            ttl_expression: None,
+            counter_regions: Vec::new(),
+            key_ownership: None,
             materialized: None,
             partitioned: None,
             partition: None,
@@ -516,6 +527,12 @@ pub struct IndexDescriptor {
     pub method: Option<String>,
     /// `WITH (…)`, which is only shown.
     pub options: Vec<StorageOption>,
+    /// Where the entries of a co-located index are. Once it has entries, only the number of regions may change.
+    pub buckets: Option<super::colocation::Buckets>,
+    /// The centroids of a vector index; see [`IndexDescriptor::codebook`].
+    pub encoded_codebook: Option<super::vector_index::EncodedCodebook>,
+    /// `None`: it has no companion.
+    pub companion: Option<super::companion::CompanionState>,
     /// The index is of a unique constraint that may be violated for a while: its entries are those of an index that is not unique, and `unique` is not set.
     pub deferrable: Option<Deferrable>,
     /// `ON ONLY` a partitioned table: it counts as invalid until an index of each partition is attached.
@@ -557,6 +574,9 @@ impl Default for IndexDescriptor {
             sort_keys: None,
             method: None,
             options: Vec::new(),
+            buckets: None,
+            encoded_codebook: None,
+            companion: None,
             deferrable: None,
             alone: false,
             only: None,

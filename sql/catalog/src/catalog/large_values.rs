@@ -8,7 +8,7 @@
 use meridian_storage::key::INDEX_PREFIX_BYTES;
 use meridian_storage::{Key, Span};
 
-use super::colocation::{Buckets, ordinary_key};
+use super::colocation::ordinary_key;
 use super::descriptor::{ColumnDescriptor, TableDescriptor};
 use super::keys::index_prefix;
 use crate::types::DataType;
@@ -82,5 +82,5 @@ pub fn parse_chunk_key(table: &TableDescriptor, key: &[u8]) -> Option<(Key, u32,
 /// Where the chunks of a table lie, ascending.
 pub fn spans(table: &TableDescriptor) -> Vec<Span> {
     let prefix = index_prefix(table.storage_id, INDEX);
-    Buckets::of(&table.primary).map_or_else(|| vec![Span::prefix(prefix.clone())], |buckets| buckets.spans(&prefix))
+    table.primary.buckets.map_or_else(|| vec![Span::prefix(prefix.clone())], |buckets| buckets.spans(&prefix))
 }

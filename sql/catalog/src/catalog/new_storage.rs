@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use super::backup::storage_of;
 use super::changes::CatalogChanges;
-use super::colocation::{Buckets, ordinary_key};
+use super::colocation::ordinary_key;
 use super::descriptor::{Oid, RelationDescriptor, RelationKind};
 use super::keys::table_prefix;
 use super::locality::of_relation;
@@ -28,7 +28,7 @@ pub(super) fn oid_of_index_id(index: u32) -> Option<Oid> {
 
 /// Whether a load can ingest this table's rows. Co-located tables share their prefixes, and a load of regional rows reads them while it runs.
 pub fn is_ingestible(relation: &RelationDescriptor) -> bool {
-    relation.table().is_some_and(|table| Buckets::of(&table.primary).is_none()) && relation.by_row().is_none()
+    relation.table().is_some_and(|table| table.primary.buckets.is_none()) && relation.by_row().is_none()
 }
 
 /// Whether the table may get new storage if it is empty. Partitions share theirs, and a placement would apply to new storage only after the commit.

@@ -60,7 +60,7 @@ pub(super) const INTERNAL_RETRIES: usize = 20;
 
 /// One stored descriptor.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[expect(clippy::large_enum_variant, reason = "boxing the database would change a released type")]
+#[expect(clippy::large_enum_variant, reason = "few descriptors are in this form at a time")]
 pub enum Descriptor {
     /// A database.
     Database(DatabaseDescriptor),
@@ -157,17 +157,6 @@ pub fn relation_span() -> Span {
 pub fn stored_table_spans(bytes: &[u8]) -> Option<(String, Vec<Span>)> {
     let Descriptor::Relation(relation) = Descriptor::from_stored(bytes).ok()? else { return None };
     Some((relation.name.clone(), super::colocation::table_spans(relation.table()?)))
-}
-
-/// Name and storage id of the table that this stored descriptor describes, if it is one.
-pub(crate) fn stored_table(bytes: &[u8]) -> Option<(String, Oid)> {
-    match Descriptor::from_stored(bytes).ok()? {
-        Descriptor::Relation(relation) => match relation.kind {
-            RelationKind::Table(table) => Some((relation.name, table.storage_id)),
-            _ => None,
-        },
-        _ => None,
-    }
 }
 
 /// Looked at by every transaction.

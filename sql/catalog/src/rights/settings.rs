@@ -39,7 +39,7 @@ pub fn with_sources(catalog: &CatalogSnapshot, role: Oid, database: Oid) -> Vec<
         found.extend(root.settings_of_all.iter().map(|s| (s, "global")));
     }
     let of_database = catalog.databases.get(&database).into_iter().flat_map(|database| &database.settings);
-    found.extend(of_database.filter(|s| !crate::catalog::replication::is_hidden(s)).map(|s| (s, "database")));
+    found.extend(of_database.map(|s| (s, "database")));
     if let Some(role) = catalog.role(role).filter(|role| !predefined::is_reserved(&role.name)) {
         found.extend(role.settings.iter().filter(|s| s.database.is_none()).map(|s| (s, "user")));
         found.extend(role.settings.iter().filter(|s| s.database == Some(database)).map(|s| (s, "database user")));

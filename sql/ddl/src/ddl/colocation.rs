@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use super::DdlRun;
 use super::constraint::undefined_column;
 use super::names::quote;
-use crate::catalog::colocation::{Buckets, COLUMN_OPTION, COUNT_DEFAULT, COUNT_OPTION, is_hidden, supports};
+use crate::catalog::colocation::{Buckets, COLUMN_OPTION, COUNT_DEFAULT, COUNT_OPTION, supports};
 use crate::catalog::descriptor::*;
 use crate::catalog::locality::TableLocality;
 use crate::catalog::sharding::Shards;
@@ -33,7 +33,7 @@ fn wanted(relation: &RelationDescriptor) -> Option<(&str, u16)> {
 
 /// The column that a stored table is co-located by.
 fn column_of(table: &TableDescriptor) -> Option<u32> {
-    Buckets::of(&table.primary).and(table.primary.declared().first()).map(|key| key.column)
+    table.primary.buckets.and(table.primary.declared().first()).map(|key| key.column)
 }
 
 /// `0A000` if a relation is co-located, for something that such a table cannot be or have.
@@ -77,7 +77,7 @@ impl DdlRun<'_> {
     /// Gives the changed tables and their new indexes the buckets that their parameters ask for.
     pub(super) fn assign_buckets(&mut self, before: &CatalogSnapshot) -> Result<()> {
         let is_concerned = |relation: &RelationDescriptor| {
-            let has_buckets = |table: &TableDescriptor| table.all_indexes().any(|index| index.options.iter().any(is_hidden));
+            let has_buckets = |table: &TableDescriptor| table.all_indexes().any(|index| index.buckets.is_some());
             relation.options.iter().any(|(name, _)| is_parameter(name)) || relation.table().is_some_and(has_buckets)
         };
         let changed: BTreeSet<Oid> = self.changes.changed_relations().filter(|relation| is_concerned(relation)).map(|r| r.id).collect();
@@ -174,24 +174,24 @@ fn assign(relation: &mut RelationDescriptor, old: Option<&TableDescriptor>) -> R
     let (database, frozen) = (relation.database, relation.clone());
     let RelationKind::Table(table) = &mut relation.kind else { return Ok(()) };
     let buckets = match old {
-        Some(old) => Buckets::of(&old.primary).map(|old| Buckets::new(database, old.count, old.regions.max(regions))),
+        Some(old) => old.primary.buckets.map(|old| Buckets::new(database, old.count, old.regions.max(regions))),
         None => {
             lead_with(table, asked.map(|(column, _)| column));
             asked.map(|(_, count)| Buckets::new(database, count, regions))
         }
     };
-    Buckets::set(&mut table.primary, buckets);
+    table.primary.buckets = buckets;
     let column = column_of(table);
     if column.and_then(|id| table.column(id)).is_some_and(|column| !column.not_null) {
         return refuse(&frozen, "have NULL in that column");
     }
     for index in &mut table.indexes {
         let built = old.and_then(|old| old.indexes.iter().find(|other| other.id == index.id));
-        let is_colocated = built.map_or_else(|| fits(index, column), |built| Buckets::of(built).is_some());
+        let is_colocated = built.map_or_else(|| fits(index, column), |built| built.buckets.is_some());
         if is_colocated && index.zone.is_some() {
             refuse(&frozen, &format!("have a zone for index \"{}\"", index.name))?;
         }
-        Buckets::set(index, buckets.filter(|_| is_colocated));
+        index.buckets = buckets.filter(|_| is_colocated);
     }
     Ok(())
 }

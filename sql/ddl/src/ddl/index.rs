@@ -205,9 +205,9 @@ impl DdlRun<'_> {
         let Some(relation) = self.catalog().relations.get(&table) else { return };
         let mut relation = relation.as_ref().clone();
         if let RelationKind::Table(table) = &mut relation.kind
-            && let Some(index) = table.indexes.iter_mut().find(|own| own.id == index && own.companion() != Some(state))
+            && let Some(index) = table.indexes.iter_mut().find(|own| own.id == index && own.companion != Some(state))
         {
-            index.set_companion(state);
+            index.companion = Some(state);
             self.changes.put_relation(relation);
         }
     }
@@ -245,7 +245,7 @@ impl DdlRun<'_> {
 /// Leaves the entries of an index to the garbage job, and the guards of one whose constraint has any.
 pub(super) fn discard(changes: &mut CatalogChanges, storage: Oid, index: &IndexDescriptor) {
     changes.discard_index(storage, index.id);
-    if index.companion().is_some() {
+    if index.companion.is_some() {
         changes.discard_index(storage, companion_index(index.id));
     }
     if index.deferrable.is_some() || index.exclusion.is_some() {

@@ -170,7 +170,7 @@ impl DdlRun<'_> {
         if database.id == self.database {
             return Err(SqlError::new(SqlState::OBJECT_IN_USE, "cannot drop the currently open database"));
         }
-        if !crate::catalog::replication::Definitions::of(&database)?.subscriptions.is_empty() {
+        if !database.replication.subscriptions.is_empty() {
             let message = format!("database \"{name}\" is being used by logical replication subscription");
             return Err(SqlError::new(SqlState::OBJECT_IN_USE, message));
         }

@@ -13,7 +13,6 @@ use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{Ddl, Statement};
 use crate::front::{parse_expression, parse_in_routine, parse_one};
-use crate::ttl_expression;
 use crate::types::{DataType, NO_TYPMOD};
 
 fn invalid(message: String) -> SqlError {
@@ -101,15 +100,15 @@ impl DdlRun<'_> {
         if parameter(&relation, EXPIRE_AFTER).is_some() {
             self.pin_expiration(&relation, COLUMN).map_err(|error| explain(EXPIRE_AFTER, COLUMN, error))?;
         }
-        match (parameter(&relation, EXPRESSION), ttl_expression::pinned(&relation)) {
+        match (parameter(&relation, EXPRESSION), relation.ttl_expression.as_deref()) {
             (None, None) => return Ok(()),
             (Some(text), Some(pinned)) => {
                 return self.check_expiration(&relation, pinned).map_err(|error| explain(EXPRESSION, text, error));
             }
-            (None, Some(_)) => relation.options.retain(|(name, _)| name != ttl_expression::OPTION),
+            (None, Some(_)) => relation.ttl_expression = None,
             (Some(text), None) => {
                 let pinned = self.pin_expiration(&relation, text).map_err(|error| explain(EXPRESSION, text, error))?;
-                relation.options.push((ttl_expression::OPTION.to_owned(), pinned));
+                relation.ttl_expression = Some(pinned);
             }
         }
         self.changes.put_relation(relation);
@@ -138,7 +137,8 @@ impl DdlRun<'_> {
     /// Removes all parameters. If only the expression went, `ttl_expire_after` would begin to delete rows.
     pub(super) fn remove_row_ttl(&mut self, id: Oid) {
         if let Some(mut relation) = self.catalog().relations.get(&id).map(|relation| (**relation).clone()) {
-            relation.options.retain(|(name, _)| !is_parameter(name) && name != ttl_expression::OPTION);
+            relation.options.retain(|(name, _)| !is_parameter(name));
+            relation.ttl_expression = None;
             self.changes.put_relation(relation);
         }
     }
@@ -154,7 +154,8 @@ fn require_timestamptz(shape: &QueryShape) -> Result<()> {
 
 /// Applies the new name of a column to both forms of the expression.
 pub(super) fn rename_in_expiration(relation: &mut RelationDescriptor, old: &str, new: &str) -> Result<()> {
-    for (_, text) in relation.options.iter_mut().filter(|(name, _)| name == EXPRESSION || name == ttl_expression::OPTION) {
+    let written = relation.options.iter_mut().filter(|(name, _)| name == EXPRESSION).map(|(_, text)| text);
+    for text in written.chain(&mut relation.ttl_expression) {
         *text = with_column_renamed(text, old, new)?;
     }
     Ok(())

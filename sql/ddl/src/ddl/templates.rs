@@ -86,7 +86,8 @@ impl DdlRun<'_> {
 
 /// A database without the properties that a copy would not get.
 fn contents(catalog: &CatalogSnapshot, database: Oid) -> Option<DatabaseDescriptor> {
-    let DatabaseDescriptor { owner, comment, grants, connection_limit, settings, is_unmarked_template, .. } = DatabaseDescriptor::default();
+    let DatabaseDescriptor { owner, comment, grants, connection_limit, settings, replication, is_unmarked_template, .. } =
+        DatabaseDescriptor::default();
     let whole = catalog.databases.get(&database)?.as_ref().clone();
-    Some(DatabaseDescriptor { owner, comment, grants, connection_limit, settings, is_unmarked_template, ..whole })
+    Some(DatabaseDescriptor { owner, comment, grants, connection_limit, settings, replication, is_unmarked_template, ..whole })
 }

@@ -24,7 +24,7 @@ impl DdlRun<'_> {
     /// What streams the changes of a table by name: a publication, or the slot of `meridian changes --table`.
     fn consumer_of(&self, relation: &RelationDescriptor) -> Result<Option<String>> {
         let catalog = self.catalog();
-        let definitions = Definitions::in_database(catalog, relation.database)?;
+        let definitions = Definitions::in_database(catalog, relation.database);
         if definitions.publications.iter().any(|publication| publication.tables.contains_key(&relation.id)) {
             return Ok(Some("a publication".to_owned()));
         }

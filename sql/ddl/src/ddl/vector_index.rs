@@ -65,7 +65,7 @@ impl DdlRun<'_> {
             CodebookChange::Swap(_) => {
                 let copy = copy.as_ref().ok_or_else(vanished)?;
                 changed.id = copy.id;
-                changed.set_codebook(copy.codebook()?.as_deref())?;
+                changed.encoded_codebook.clone_from(&copy.encoded_codebook);
             }
             CodebookChange::AddCopy(_, codebook) => {
                 let name = self.choose_name(schema, original.name.trim_start_matches(MARKER), "", "ccnew", &[]);

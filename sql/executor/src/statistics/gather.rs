@@ -12,7 +12,7 @@ use super::objects::Request;
 use super::sample::{Reader, Sample};
 use super::{DEFAULT_TARGET, column, together};
 use crate::cancel::CancelToken;
-use crate::catalog::colocation::{Buckets, index_spans};
+use crate::catalog::colocation::index_spans;
 use crate::catalog::descriptor::{ColumnDescriptor, PARTITION_NUMBER, RelationDescriptor, StatisticsObject, TableDescriptor};
 use crate::catalog::distribution::Detail;
 use crate::catalog::extended_statistics::{ElementSet, ObjectStatistics};
@@ -193,7 +193,7 @@ fn computed(table: &TableDescriptor, expressions: &dyn TableExpressions, relatio
 /// Where the rows of a relation are: a partition's lie behind its number.
 pub(super) fn spans(relation: &RelationDescriptor, table: &TableDescriptor) -> Result<Vec<Span>> {
     let prefix = index_prefix(table.storage_id, table.primary.id);
-    if relation.within.is_empty() || Buckets::of(&table.primary).is_some() {
+    if relation.within.is_empty() || table.primary.buckets.is_some() {
         return Ok(index_spans(table, &table.primary));
     }
     let mut numbers = relation.within.clone();

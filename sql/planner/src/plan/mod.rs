@@ -86,6 +86,7 @@ pub struct PlanContext<'a> {
 }
 
 /// No system tables: for tests and bootstrap.
+#[cfg(test)]
 pub(crate) fn no_system_tables(_schema: &str, _name: &str) -> Option<SystemTable> {
     None
 }

@@ -12,7 +12,7 @@ use sqlparser::ast;
 use super::Session;
 use super::api::ResultSink;
 use super::environment::Names;
-use crate::catalog::colocation::{self, Buckets};
+use crate::catalog::colocation;
 use crate::catalog::constraint::{Constraint, constraints};
 use crate::catalog::descriptor::{IndexDescriptor, Oid, RelationDescriptor, TableDescriptor};
 use crate::catalog::keys;
@@ -485,7 +485,7 @@ impl Session {
                 keys::table_prefix(descriptor.storage_id)
             };
             release_borders(&*self.db.kv, &Span::prefix(all)).await?;
-            if let Some(buckets) = Buckets::of(index) {
+            if let Some(buckets) = index.buckets {
                 release_borders(&*self.db.kv, &Span::prefix(colocation::area(buckets.database))).await?;
             }
             return sink.complete("ALTER TABLE").await;
@@ -528,7 +528,7 @@ impl Session {
 
 /// The border for the ordinary key of `values` values. One value of a co-located index stands for its whole bucket.
 fn border_at(table: &TableDescriptor, index: &IndexDescriptor, key: Vec<u8>, values: usize) -> Result<Key> {
-    if Buckets::of(index).is_none() {
+    if index.buckets.is_none() {
         return Ok(key.into());
     }
     let key = IndexLayout::new(table, index)?.key_of_encoded(&key[INDEX_PREFIX_BYTES..])?;

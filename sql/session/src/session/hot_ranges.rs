@@ -10,7 +10,7 @@ use super::Session;
 use super::api::{Field, ResultSink};
 use super::hot_statements::Seen;
 use super::show::{field, text};
-use crate::catalog::colocation::{Buckets, table_spans};
+use crate::catalog::colocation::table_spans;
 use crate::catalog::sharding::{self, Shards};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::Result;
@@ -102,7 +102,7 @@ fn sharding_hint(catalog: &CatalogSnapshot, shape: Option<&LoadPattern>) -> Opti
     let table = relation.table().filter(|_| relation.divided().is_none() && relation.materialized.is_none())?;
     let index = table.all_indexes().find(|index| index.name == name)?;
     let is_declared = index.id != table.primary.id || index.constraint.is_some();
-    let is_plain = index.method.is_none() && index.deferrable.is_none() && index.exclusion.is_none() && Buckets::of(index).is_none();
+    let is_plain = index.method.is_none() && index.deferrable.is_none() && index.exclusion.is_none() && index.buckets.is_none();
     if Shards::of(index).is_some() {
         return Some("The index is hash-sharded. Raise its bucket_count if the cluster has more nodes than the index has buckets.".into());
     }

@@ -11,7 +11,6 @@ use super::toast;
 use super::view::{View, shown_columns, shown_indexes};
 use crate::catalog::advice::ReplicaIdentity;
 use crate::catalog::descriptor::*;
-use crate::catalog::locality::parameters::is_internal;
 use crate::catalog::{collation, row_ttl};
 use crate::error::Result;
 use crate::rights::{AclItem, Privileges, RowSecurity};
@@ -120,7 +119,7 @@ fn method_oid(index: &IndexDescriptor) -> Oid {
 pub(super) fn with_present_names<'r>(view: &View, relation: &'r RelationDescriptor) -> Cow<'r, [StorageOption]> {
     let mut options = Cow::Borrowed(&relation.options[..]);
     if let Some((pinned, table)) =
-        ttl_expression::pinned(relation).filter(|text| ttl_expression::uses_user_objects(text)).zip(relation.table())
+        relation.ttl_expression.as_deref().filter(|text| ttl_expression::uses_user_objects(text)).zip(relation.table())
     {
         for (_, text) in options.to_mut().iter_mut().filter(|(name, _)| name == row_ttl::EXPRESSION) {
             *text = view.print(&table.columns, true, |printer| printer.expression(pinned));
@@ -132,7 +131,7 @@ pub(super) fn with_present_names<'r>(view: &View, relation: &'r RelationDescript
 /// `{fillfactor=70,…}`
 pub(super) fn options(options: &[StorageOption]) -> Datum {
     // The row of the TOAST table has these.
-    let own = options.iter().filter(|option| !option.0.starts_with("toast.") && !is_internal(&option.0));
+    let own = options.iter().filter(|option| !option.0.starts_with("toast."));
     let shown: Vec<String> = own.map(|(name, value)| format!("{name}={value}")).collect();
     if shown.is_empty() { Datum::Null } else { array(DataType::TEXT, shown) }
 }

@@ -118,8 +118,7 @@ fn create_table(view: &View, stored: &RelationDescriptor, table: &TableDescripto
         text += &format!(" PARTITION BY {key}");
     }
     let options = super::classes::with_present_names(view, stored);
-    let shown = options.iter().filter(|(name, _)| !crate::catalog::locality::parameters::is_internal(name));
-    let options: Vec<String> = shown.map(|(name, value)| format!("{name} = {}", quote_literal(value))).collect();
+    let options: Vec<String> = options.iter().map(|(name, value)| format!("{name} = {}", quote_literal(value))).collect();
     if !options.is_empty() {
         text += &format!(" WITH ({})", options.join(", "));
     }

@@ -122,10 +122,9 @@ fn rest_of_index(table: &TableDescriptor, index: &IndexDescriptor) -> String {
     if index.nulls_not_distinct {
         text += " NULLS NOT DISTINCT";
     }
-    let shown = || index.options.iter().filter(|option| !crate::catalog::locality::parameters::is_internal(&option.0));
-    if shown().next().is_some() {
+    if !index.options.is_empty() {
         let value = |value: &String| if quote_ident(value) == *value { value.clone() } else { quote_literal(value) };
-        let options: Vec<String> = shown().map(|(name, set)| format!("{name}={}", value(set))).collect();
+        let options: Vec<String> = index.options.iter().map(|(name, set)| format!("{name}={}", value(set))).collect();
         text += &format!(" WITH ({})", options.join(", "));
     }
     text

@@ -257,7 +257,7 @@ impl Dependencies<'_> {
             policy.depends_on.iter().for_each(|on| self.add(policy_object, class(*on), NORMAL));
             policy.using.iter().chain(&policy.check).for_each(|text| self.uses_relations_in(policy_object, text));
         }
-        if let Some(text) = meridian_sql_catalog::ttl_expression::pinned(relation) {
+        if let Some(text) = relation.ttl_expression.as_deref() {
             self.uses_types_in(this, text);
             self.uses_relations_in(this, text);
         }

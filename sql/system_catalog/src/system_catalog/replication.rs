@@ -25,14 +25,14 @@ pub(super) async fn rows(cx: &Cx<'_>, table: &str) -> Result<Option<Vec<Row>>> {
     Ok(Some(match table {
         "pg_publication" | "pg_publication_rel" | "pg_publication_namespace" | "pg_publication_tables" => {
             let mut rows = vec![];
-            for publication in &Definitions::in_database(&cx.view.catalog, cx.view.database)?.publications {
+            for publication in &Definitions::in_database(&cx.view.catalog, cx.view.database).publications {
                 rows.extend(cx.view.publication_rows(table, publication)?);
             }
             rows
         }
         "pg_subscription" | "pg_subscription_rel" | "pg_stat_subscription" | "pg_stat_subscription_stats" => {
             let mut rows = vec![];
-            for (database, subscription) in all_subscriptions(&cx.view.catalog)? {
+            for (database, subscription) in all_subscriptions(&cx.view.catalog) {
                 let status = cx.extras.subscription_status(subscription.id).await?;
                 rows.extend(subscription_rows(cx, table, database, &subscription, &status));
             }
@@ -104,7 +104,7 @@ impl View {
 
     /// The rows of `pg_get_publication_tables`, as an array of records.
     pub(super) fn publication_tables(&self, name: &str) -> Result<Datum> {
-        let definitions = Definitions::in_database(&self.catalog, self.database)?;
+        let definitions = Definitions::in_database(&self.catalog, self.database);
         let record = |table: PublishedTable| {
             let filter = self.row_filter(&table.holder, table.row_filter.as_ref())?;
             let fields: Row = row![table.shown_as.id, attnums(&table.shown_as, table.column_list.as_ref()), filter];
@@ -115,7 +115,7 @@ impl View {
 
     /// The same in the form of release 18. It always lists the columns, and leaves out a partition whose ancestor is listed too.
     pub(super) fn tables_of_publications(&self, names: &[Datum]) -> Result<Datum> {
-        let (definitions, mut all) = (Definitions::in_database(&self.catalog, self.database)?, Vec::new());
+        let (definitions, mut all) = (Definitions::in_database(&self.catalog, self.database), Vec::new());
         for name in names {
             let publication = definitions.publication(name.as_str().unwrap_or_default())?;
             all.extend(self.shown_tables(publication)?.map(|table| (publication.id, table)));

@@ -115,7 +115,7 @@ fn settings(cx: &Cx<'_>) -> Vec<Row> {
         add(0, 0, root.settings_of_all.iter().collect());
     }
     for database in catalog.databases.values() {
-        add(database.id, 0, database.settings.iter().filter(|s| !crate::catalog::replication::is_hidden(s)).collect());
+        add(database.id, 0, database.settings.iter().collect());
     }
     for role in catalog.all_roles() {
         let mut by_database: BTreeMap<Oid, Vec<&StoredSetting>> = BTreeMap::new();

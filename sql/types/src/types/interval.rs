@@ -59,6 +59,7 @@ pub const RANGES: &[(&str, i32)] = &[
 ];
 
 /// The modifier of `interval [fields] [(precision)]`; `fields` in lower case (`day to second`).
+#[cfg(test)]
 pub(crate) fn make_typmod(fields: Option<&str>, precision: Option<i32>) -> Option<i32> {
     let range = match fields {
         None => FULL_RANGE,

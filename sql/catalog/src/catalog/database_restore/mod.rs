@@ -281,11 +281,6 @@ impl DatabaseRestore {
         self.numbering.get(Class::Database, self.database)
     }
 
-    /// Whether one of its tables had a storage id in this range.
-    pub(crate) fn has_storage_in(&self, ids: std::ops::RangeInclusive<Oid>) -> bool {
-        !ids.is_empty() && self.tables.range(ids).next().is_some()
-    }
-
     fn table_of<'k>(&self, key: &'k [u8]) -> Option<(&TableMove, &'k [u8])> {
         let (storage, rest) = ordinary_key(key).get(1..)?.split_first_chunk()?;
         Some((self.tables.get(&Oid::from_be_bytes(*storage))?, rest))

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use super::numbering::Class;
 use super::shapes::Shapes;
 use crate::catalog::advice::ReplicaIdentity;
-use crate::catalog::colocation::Buckets;
 use crate::catalog::descriptor::*;
 use crate::catalog::locality::TableLocality;
 use crate::catalog::routine::{Body, Routine};
@@ -96,11 +95,11 @@ impl References<'_> {
         #[rustfmt::skip]
         let DatabaseDescriptor {
             id, owner, extensions, grants, settings, default_grants, functions, system, regions, system_columns, collations, type_options,
-            event_triggers, name: _, comment: _, connection_limit: _, zone: _, locale: _, has_simple_citext_folding: _,
+            event_triggers, replication, name: _, comment: _, connection_limit: _, zone: _, locale: _, has_simple_citext_folding: _,
             is_unmarked_template: _, is_sql_ascii: _,
         } = database;
         // A copy of a database has no publications and no subscriptions.
-        settings.retain(|setting| !crate::catalog::replication::is_hidden(setting));
+        *replication = Default::default();
         self.oids(Class::Database, settings.iter_mut().flat_map(|setting| &mut setting.database).chain([id]));
         self.oids(Class::Role, [owner]);
         self.grants(grants);
@@ -134,8 +133,8 @@ impl References<'_> {
         let RelationDescriptor {
             id, database, schema, owner, kind, of_type, materialized, partitioned, partition, grants, policies, triggers, set_on_delete,
             key_options, check_options, statistics, parents, heirs, private_checks, locality, replica_identity, xmin_tracking,
-            options, name: _, version: _, comment: _, unlogged: _, lockable: _, column_order: _, within: _, row_security: _, zone: _,
-            on_commit: _,
+            ttl_expression, name: _, version: _, comment: _, unlogged: _, lockable: _, column_order: _, within: _, row_security: _, zone: _,
+            on_commit: _, options: _, counter_regions: _, key_ownership: _,
         } = relation;
         self.oids(Class::Database, [database]);
         self.schema_and_owner(schema, owner);
@@ -164,7 +163,7 @@ impl References<'_> {
         partition.iter_mut().for_each(|of| self.partition(of));
         partitioned.iter_mut().try_for_each(|partitioned| self.division(&mut partitioned.division))?;
         policies.iter_mut().try_for_each(|policy| self.policy(policy))?;
-        self.definitions(crate::ttl_expression::pinned_mut(options))?;
+        self.definitions(ttl_expression)?;
         self.triggers(triggers)?;
         self.relation_kind(kind)
     }
@@ -218,16 +217,13 @@ impl References<'_> {
     }
 
     fn index(&mut self, index: &mut IndexDescriptor) -> Result<()> {
-        if let Some(mut buckets) = Buckets::of(index) {
-            self.oids(Class::Database, [&mut buckets.database]);
-            Buckets::set(index, Some(buckets));
-        }
+        self.oids(Class::Database, index.buckets.iter_mut().map(|buckets| &mut buckets.database));
         // The operators of an exclusion constraint are built in.
         #[rustfmt::skip]
         let IndexDescriptor {
             oid, predicate, constraint, only, id: _, name: _, unique: _, keys: _, include: _, state: _, nulls_not_distinct: _, classes: _,
             collations: _, sort_keys: _, method: _, options: _, deferrable: _, alone: _, inverted: _, exclusion: _, without_overlaps: _,
-            zone: _, beside: _, clustered: _, damaged: _,
+            zone: _, beside: _, clustered: _, damaged: _, buckets: _, encoded_codebook: _, companion: _,
         } = index;
         self.objects([oid]);
         if let Some(ConstraintKind::Primary(constraint) | ConstraintKind::Unique(constraint)) = constraint {

@@ -41,7 +41,7 @@ impl TableMove {
         let renumbered = table.columns.iter().filter(|column| shapes.has_oids_in_rows(column.ty));
         Ok(TableMove {
             storage: numbering.get(Class::Object, table.storage_id),
-            buckets: Buckets::of(&table.primary).map(|old| Buckets { database: numbering.get(Class::Database, old.database), ..old }),
+            buckets: table.primary.buckets.map(|old| Buckets { database: numbering.get(Class::Database, old.database), ..old }),
             renumbered: renumbered.map(|column| (column.id, shapes.base(column.ty))).collect(),
             has_xmin: relation.initial_xmin().is_some(),
         })

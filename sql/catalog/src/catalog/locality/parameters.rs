@@ -32,11 +32,6 @@ pub fn value_of<'r>(relation: &'r RelationDescriptor, name: &str) -> Option<&'r 
     relation.options.iter().find(|option| option.0 == name).map(|option| option.1.as_str())
 }
 
-/// Whether an option is the server's own, which users neither see nor set.
-pub fn is_internal(name: &str) -> bool {
-    name.starts_with('@')
-}
-
 /// Adds a table's locality to its parameters, and shows its hidden region column.
 pub fn show(relation: &mut RelationDescriptor) {
     let (Some(locality), RelationKind::Table(table)) = (&relation.locality, &mut relation.kind) else { return };

@@ -20,7 +20,6 @@ use meridian_txn::{Kv, Txn};
 use super::regional_sequence::{Counters, counters_prefix};
 use super::wishes::{of_sequences, of_table_with};
 use super::{Regions, Survival, TableLocality, Wishes, Zone, areas};
-use crate::catalog::colocation::Buckets;
 use crate::catalog::descriptor::*;
 use crate::catalog::garbage::Garbage;
 use crate::catalog::keys::{CATALOG_STORAGE, SEQUENCE_STORAGE, catalog_end, index_prefix, sequence_key, table_prefix};
@@ -175,7 +174,7 @@ impl Placing {
 }
 
 fn is_colocated(relation: &RelationDescriptor) -> bool {
-    relation.table().is_some_and(|table| Buckets::of(&table.primary).is_some())
+    relation.table().is_some_and(|table| table.primary.buckets.is_some())
 }
 
 async fn is_empty(span: Span, txn: &mut Txn) -> Result<bool> {

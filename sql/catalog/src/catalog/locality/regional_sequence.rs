@@ -16,7 +16,7 @@ use meridian_storage::Key;
 use meridian_txn::api::{CountRule, CountState};
 
 use super::parameters::value_of;
-use crate::catalog::descriptor::{Oid, RelationDescriptor, RelationKind, StorageOption};
+use crate::catalog::descriptor::{Oid, RelationDescriptor, RelationKind};
 use crate::catalog::keys::{partition_prefix, sequence_key};
 use crate::types::DataType;
 
@@ -24,19 +24,11 @@ use crate::types::DataType;
 pub const PARAMETER: &str = "regional_sequences";
 /// The id of the hidden index of claims. No descriptor lists it.
 pub(super) const CLAIM_INDEX: u32 = 1 << 29;
-/// The hidden option of a sequence: the numbers of its regions.
-const COUNTERS_OPTION: &str = "@counters";
-/// The hidden option of a table: the key column, the floor, and the numbers of the regions.
-const OWNERS_OPTION: &str = "@key_owners";
 
 /// The numbers of the regions that a table's parameter asks to have counters. Empty if it is off.
 pub fn wanted_regions(table: &RelationDescriptor) -> Vec<i32> {
     let is_on = |value: &str| value.eq_ignore_ascii_case("on") || value.starts_with(['1', 't', 'T', 'y', 'Y']);
     table.by_row().filter(|_| value_of(table, PARAMETER).is_some_and(is_on)).map(|by_row| by_row.numbers()).unwrap_or_default()
-}
-
-fn joined(numbers: &[i32]) -> String {
-    numbers.iter().map(i32::to_string).collect::<Vec<_>>().join(" ")
 }
 
 /// Where the counters of one region of a database lie.
@@ -58,13 +50,7 @@ pub struct Counters {
 impl Counters {
     /// Those of any sequence.
     pub fn of(sequence: &RelationDescriptor) -> Counters {
-        let numbers = value_of(sequence, COUNTERS_OPTION).into_iter().flat_map(|text| text.split(' '));
-        Counters { sequence: sequence.id, database: sequence.database, regions: numbers.filter_map(|n| n.parse().ok()).collect() }
-    }
-
-    /// The option that records these regions in a sequence's descriptor. An empty value stands for no option.
-    pub fn option(regions: &[i32]) -> StorageOption {
-        (COUNTERS_OPTION.to_owned(), joined(regions))
+        Counters { sequence: sequence.id, database: sequence.database, regions: sequence.counter_regions.clone() }
     }
 
     fn key(&self, region: i32) -> Key {
@@ -96,6 +82,17 @@ impl Counters {
     }
 }
 
+/// What a table's descriptor records of [`KeyOwners`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KeyOwnership {
+    /// The only column of the key when the owners were assigned.
+    pub column: u32,
+    /// The highest key at that time.
+    pub floor: i64,
+    /// The numbers of the regions.
+    pub regions: Vec<i32>,
+}
+
 /// The owners of the values of a table's primary key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyOwners {
@@ -118,19 +115,9 @@ impl KeyOwners {
 
     /// `None`: the table's keys have no owners.
     pub fn of(relation: &RelationDescriptor) -> Option<KeyOwners> {
-        let mut numbers = value_of(relation, OWNERS_OPTION)?.split(' ');
-        let (column, floor) = (numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?);
-        let regions: Vec<i32> = numbers.filter_map(|number| number.parse().ok()).collect();
+        let KeyOwnership { column, floor, regions } = relation.key_ownership.clone()?;
         let is_current = !regions.is_empty() && Self::key_column(relation) == Some(column);
         is_current.then_some(KeyOwners { column, regions, floor, storage: relation.table()?.storage_id })
-    }
-
-    /// The option that records a column, its floor and its regions in a table's descriptor. An empty value stands for no option.
-    pub fn option(owners: Option<(u32, i64, &[i32])>) -> StorageOption {
-        (
-            OWNERS_OPTION.to_owned(),
-            owners.map(|(column, floor, regions)| format!("{column} {floor} {}", joined(regions))).unwrap_or_default(),
-        )
     }
 
     /// The key of the claim that a row with `key` in `region` has. `None`: it needs none.

@@ -19,7 +19,7 @@ use meridian_txn::api::span_config::SpanConfig;
 
 use super::regional_sequence::{CLAIM_INDEX, KeyOwners};
 use super::{Regions, TableLocality, Zone};
-use crate::catalog::colocation::{Buckets, area};
+use crate::catalog::colocation::area;
 use crate::catalog::companion::companion_index;
 use crate::catalog::descriptor::*;
 use crate::catalog::keys::guard_index;
@@ -85,7 +85,7 @@ pub(super) fn of_table_with(
     for index in table.all_indexes() {
         if let Some(zone) = &index.zone {
             let chunks = (has_chunks && index.id == table.primary.id).then_some(large_values::INDEX);
-            let companion = index.companion().map(|_| companion_index(index.id));
+            let companion = index.companion.map(|_| companion_index(index.id));
             for id in [index.id, guard_index(index.id)].into_iter().chain(chunks).chain(companion) {
                 stretches.lay(&index_prefix(table.storage_id, id), zone);
             }
@@ -128,9 +128,9 @@ pub(crate) fn of_sequences(zones: BTreeMap<Vec<u8>, Zone>) -> Wishes {
 
 /// Where the rows of a partition, or of a region, lie in each index that is not co-located.
 fn numbered(table: &TableDescriptor, number: i32, has_chunks: bool) -> Vec<Vec<u8>> {
-    let indexes = table.kept_indexes().filter(|index| Buckets::of(index).is_none()).map(|index| index.id);
-    let chunks = (has_chunks && Buckets::of(&table.primary).is_none()).then_some(large_values::INDEX);
-    let companions = table.companions().filter(|_| Buckets::of(&table.primary).is_none());
+    let indexes = table.kept_indexes().filter(|index| index.buckets.is_none()).map(|index| index.id);
+    let chunks = (has_chunks && table.primary.buckets.is_none()).then_some(large_values::INDEX);
+    let companions = table.companions().filter(|_| table.primary.buckets.is_none());
     indexes.chain(chunks).chain(companions).map(|index| partition_prefix(table.storage_id, index, number)).collect()
 }
 

@@ -2,7 +2,6 @@
 
 use crate::catalog::descriptor::{ColumnDescriptor, RelationDescriptor, RelationKind};
 use crate::catalog::partition::each_part;
-use crate::ttl_expression;
 use crate::types::DataType;
 
 /// What a stored text defines.
@@ -50,7 +49,7 @@ pub fn each_definition(relation: &mut RelationDescriptor, visit: &mut dyn FnMut(
         });
     }
     relation.statistics.iter_mut().flat_map(|object| &mut object.expressions).for_each(|text| visit(Definition::Key, text));
-    ttl_expression::pinned_mut(&mut relation.options).into_iter().for_each(|text| visit(Definition::Key, text));
+    relation.ttl_expression.iter_mut().for_each(|text| visit(Definition::Key, text));
     for (at, policy) in relation.policies.iter_mut().enumerate() {
         policy.using.iter_mut().chain(&mut policy.check).for_each(|text| visit(Definition::Policy(at), text));
     }

@@ -40,7 +40,7 @@ const LOADED: &[u8] = b"kN";
 
 /// Whether writers in this database leave markers.
 pub fn are_needed(catalog: &CatalogSnapshot, database: Oid) -> bool {
-    catalog.databases.get(&database).is_some_and(|database| database.settings.iter().any(super::is_hidden))
+    catalog.databases.get(&database).is_some_and(|database| database.replication != super::Definitions::default())
 }
 
 /// The marker that `Txn::mark_if_replaced` writes.

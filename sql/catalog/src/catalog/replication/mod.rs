@@ -1,7 +1,4 @@
 //! The definitions of publications and subscriptions. [`state`] has what changes while they run.
-//!
-//! A database's descriptor has them as a hidden setting, since a new field would break programs that construct it. No statement can reach a
-//! setting of a database whose [`StoredSetting::database`] is set.
 
 pub mod log;
 pub mod markers;
@@ -11,23 +8,12 @@ pub mod state;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD as BASE64;
 use serde::{Deserialize, Serialize};
 
 pub use self::published::{PublishedTable, is_publishable, published_table, published_tables};
-use super::descriptor::{DatabaseDescriptor, Oid};
+use super::descriptor::Oid;
 use super::snapshot::CatalogSnapshot;
-use super::store::{decode, encode};
 use crate::error::{Result, SqlError, SqlState};
-use crate::privileges::StoredSetting;
-
-const SETTING: &str = "@replication";
-
-/// Whether a setting of a database holds its [`Definitions`].
-pub fn is_hidden(setting: &StoredSetting) -> bool {
-    setting.database.is_some() && setting.name == SETTING
-}
 
 /// The publications and subscriptions of one database.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -118,41 +104,9 @@ impl std::fmt::Debug for Subscription {
 }
 
 impl Definitions {
-    /// Those in a descriptor.
-    pub fn of(database: &DatabaseDescriptor) -> Result<Self> {
-        let Some(setting) = database.settings.iter().find(|setting| is_hidden(setting)) else { return Ok(Self::default()) };
-        let damaged = || SqlError::new(SqlState::DATA_CORRUPTED, "stored publications and subscriptions do not decode");
-        let bytes = BASE64.decode(&setting.value).map_err(|_| damaged())?;
-        let (mut all, rest) = postcard::take_from_bytes::<Self>(&bytes).map_err(|_| damaged())?;
-        if !rest.is_empty() {
-            let (filters, rest) = postcard::take_from_bytes::<Vec<BTreeMap<Oid, String>>>(rest).map_err(|_| damaged())?;
-            all.recording = (!rest.is_empty()).then(|| decode("recorded tables", rest)).transpose()?;
-            all.publications.iter_mut().zip(filters).for_each(|(publication, filters)| publication.row_filters = filters);
-        }
-        Ok(all)
-    }
-
     /// Those of a database; none if it does not exist.
-    pub fn in_database(catalog: &CatalogSnapshot, database: Oid) -> Result<Self> {
-        catalog.databases.get(&database).map_or_else(|| Ok(Self::default()), |database| Self::of(database))
-    }
-
-    /// Replaces those in a descriptor.
-    pub fn store_in(&self, database: &mut DatabaseDescriptor) -> Result<()> {
-        database.settings.retain(|setting| !is_hidden(setting));
-        if *self != Self::default() {
-            let mut bytes = encode(self)?.to_vec();
-            let filters: Vec<_> = self.publications.iter().map(|publication| &publication.row_filters).collect();
-            if self.recording.is_some() || filters.iter().any(|filters| !filters.is_empty()) {
-                bytes.extend(encode(&filters)?);
-            }
-            if let Some(slots) = &self.recording {
-                bytes.extend(encode(slots)?);
-            }
-            let value = BASE64.encode(bytes);
-            database.settings.push(StoredSetting { database: Some(database.id), name: SETTING.into(), value });
-        }
-        Ok(())
+    pub fn in_database(catalog: &CatalogSnapshot, database: Oid) -> Self {
+        catalog.databases.get(&database).map(|database| database.replication.clone()).unwrap_or_default()
     }
 
     /// `42704` if there is none of this name.
@@ -169,10 +123,10 @@ impl Definitions {
 }
 
 /// The subscriptions of the cluster, each with its database.
-pub fn all_subscriptions(catalog: &CatalogSnapshot) -> Result<Vec<(Oid, Subscription)>> {
+pub fn all_subscriptions(catalog: &CatalogSnapshot) -> Vec<(Oid, Subscription)> {
     let mut all = Vec::new();
     for database in catalog.databases.values() {
-        all.extend(Definitions::of(database)?.subscriptions.into_iter().map(|subscription| (database.id, subscription)));
+        all.extend(database.replication.subscriptions.iter().map(|subscription| (database.id, subscription.clone())));
     }
-    Ok(all)
+    all
 }

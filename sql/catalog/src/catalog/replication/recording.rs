@@ -24,7 +24,7 @@ pub fn is_named(names: &TableNames, catalog: &CatalogSnapshot, relation: &Relati
 /// `true`: tables that are created at the same time may get one too.
 pub(in crate::catalog) fn newly_recorded(before: &CatalogSnapshot, after: &CatalogSnapshot, database: Oid) -> (BTreeSet<Oid>, bool) {
     let [old, new] = [before, after]
-        .map(|catalog| Definitions::in_database(catalog, database).ok().filter(|all| all.recording.is_some()).unwrap_or_default());
+        .map(|catalog| Some(Definitions::in_database(catalog, database)).filter(|all| all.recording.is_some()).unwrap_or_default());
     let (mut tables, mut schemas, mut has_all, none) = (BTreeSet::new(), BTreeSet::<Oid>::new(), false, Publication::default());
     for publication in &new.publications {
         let former = old.publications.iter().find(|former| former.name == publication.name).unwrap_or(&none);

@@ -18,7 +18,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 pub use self::codebook::{Codebook, ListScorer};
-pub use self::stored::is_codebook;
+pub use self::stored::EncodedCodebook;
 pub use self::train::Sample;
 use super::descriptor::{ColumnDescriptor, IndexDescriptor, IndexState, RelationDescriptor, TableDescriptor};
 use super::operator_class::{Class, of_vectors};

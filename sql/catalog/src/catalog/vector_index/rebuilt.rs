@@ -5,7 +5,6 @@
 use bytes::Bytes;
 use meridian_txn::api::Fingerprint;
 
-use super::is_codebook;
 use crate::catalog::descriptor::{IndexDescriptor, IndexState, Oid, RelationDescriptor, RelationKind};
 use crate::catalog::objects::Kind;
 use crate::catalog::snapshot::{CatalogSnapshot, next_version};
@@ -20,7 +19,7 @@ fn without_centroids(relation: &RelationDescriptor) -> Option<RelationDescriptor
     table.indexes.retain(|index| !all.iter().any(|original| index.replaces(original)));
     for index in table.indexes.iter_mut().filter(|index| index.metric().is_some()) {
         index.id = 0;
-        index.options.retain(|option| !is_codebook(option));
+        index.encoded_codebook = None;
     }
     Some(relation)
 }

@@ -1,4 +1,4 @@
-//! Keeps a [`Codebook`] in a hidden option of its index, as a digest followed by Base64, and caches the decoded ones by that digest.
+//! Keeps a [`Codebook`] in the descriptor of its index, as a digest followed by Base64, and caches the decoded ones by that digest.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -9,11 +9,9 @@ use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 
 use super::Codebook;
-use crate::catalog::descriptor::{IndexDescriptor, StorageOption};
+use crate::catalog::descriptor::IndexDescriptor;
 use crate::error::{Result, SqlError, SqlState};
 
-/// No statement can name it.
-const OPTION: &str = "@codebook";
 /// The characters of the digest.
 const DIGEST_LENGTH: usize = 24;
 /// The cache holds codebooks with so many elements in all.
@@ -22,10 +20,9 @@ const CACHED_ELEMENTS_MAX: usize = 32 << 20;
 /// Decoded codebooks by digest, the most recently used first.
 static CACHE: Mutex<VecDeque<(String, Arc<Codebook>)>> = Mutex::new(VecDeque::new());
 
-/// Whether an option of an index is its codebook, which the system catalog leaves out.
-pub fn is_codebook(option: &StorageOption) -> bool {
-    option.0 == OPTION
-}
+/// A codebook as a descriptor has it. It is decoded when it is first used.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EncodedCodebook(pub(in crate::catalog) Arc<str>);
 
 fn cached(digest: &str) -> Option<Arc<Codebook>> {
     let mut cache = CACHE.lock();
@@ -57,7 +54,7 @@ impl IndexDescriptor {
     /// `XX001`
     pub fn codebook(&self) -> Result<Option<Arc<Codebook>>> {
         let damaged = || SqlError::new(SqlState::DATA_CORRUPTED, format!("the centroids of index \"{}\" cannot be read", self.name));
-        self.options.iter().find(|option| is_codebook(option)).map(|(_, text)| decode(text).ok_or_else(damaged)).transpose()
+        self.encoded_codebook.as_ref().map(|encoded| decode(&encoded.0).ok_or_else(damaged)).transpose()
     }
 
     /// Replaces them.
@@ -65,12 +62,12 @@ impl IndexDescriptor {
     /// # Errors
     /// They cannot be encoded.
     pub fn set_codebook(&mut self, codebook: Option<&Codebook>) -> Result<()> {
-        self.options.retain(|option| !is_codebook(option));
+        self.encoded_codebook = None;
         if let Some(codebook) = codebook {
             let bytes = postcard::to_stdvec(codebook).map_err(|error| SqlError::internal(format!("encoding centroids: {error}")))?;
             let mut text = BASE64.encode(&Sha256::digest(&bytes)[..DIGEST_LENGTH / 4 * 3]);
             BASE64.encode_string(&bytes, &mut text);
-            self.options.push((OPTION.to_owned(), text));
+            self.encoded_codebook = Some(EncodedCodebook(text.into()));
         }
         Ok(())
     }

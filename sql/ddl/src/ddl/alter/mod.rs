@@ -22,10 +22,7 @@ use super::names::display;
 use super::remove::kind_word;
 use super::rename::{StoredName, sequence_text};
 use super::{DdlRun, Job, JobError};
-use crate::catalog::colocation::is_hidden;
-use crate::catalog::companion::is_companion_option;
 use crate::catalog::descriptor::*;
-use crate::catalog::vector_index::is_codebook;
 use crate::catalog::{partition, row_ttl};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{AlterAction, ColumnChange, RelationWord, Rule, TriggerFiring, TriggerSelection};
@@ -148,11 +145,7 @@ impl DdlRun<'_> {
                     let options = self.storage_options(with, Some(method.as_deref().unwrap_or("btree")))?;
                     set_options(&mut index.options, options);
                 }
-                AlterAction::ResetParameters(names) => {
-                    index.options.retain(|option| {
-                        !names.contains(&option.0) || is_codebook(option) || is_hidden(option) || is_companion_option(option)
-                    });
-                }
+                AlterAction::ResetParameters(names) => index.options.retain(|(name, _)| !names.contains(name)),
                 AlterAction::AttachIndex(other) => {
                     let oid = index.oid;
                     self.attach_index(table, oid, name, other)?;
@@ -170,7 +163,7 @@ impl DdlRun<'_> {
     }
 
     /// The relation as changed so far.
-    pub(super) fn current(&self, id: Oid) -> Result<RelationDescriptor> {
+    pub(crate) fn current(&self, id: Oid) -> Result<RelationDescriptor> {
         let relation = self.catalog().relations.get(&id).ok_or_else(|| SqlError::internal("the relation vanished"))?;
         let mut relation = relation.as_ref().clone();
         partition::unlead(&mut relation);
@@ -282,8 +275,7 @@ impl DdlRun<'_> {
             AlterAction::ResetParameters(names) => {
                 let mut relation = self.current(id)?;
                 let ends_ttl = names.iter().any(|name| name == row_ttl::ENABLED);
-                let is_named = |name: &String| names.contains(name) && !crate::catalog::locality::parameters::is_internal(name);
-                relation.options.retain(|(name, _)| !(is_named(name) || ends_ttl && row_ttl::is_parameter(name)));
+                relation.options.retain(|(name, _)| !(names.contains(name) || ends_ttl && row_ttl::is_parameter(name)));
                 Box::pin(self.store_parameters(relation)).await
             }
             AlterAction::SetLogged(logged) => {
@@ -398,7 +390,7 @@ impl DdlRun<'_> {
             _ => self.storage_options(with, None)?,
         };
         if options.iter().any(|(name, _)| name == row_ttl::EXPRESSION) {
-            relation.options.retain(|(name, _)| name != crate::ttl_expression::OPTION);
+            relation.ttl_expression = None;
         }
         set_options(&mut relation.options, options);
         Box::pin(self.store_parameters(relation)).await

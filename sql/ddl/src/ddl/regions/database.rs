@@ -349,5 +349,5 @@ fn stored_texts(relation: &RelationDescriptor) -> Vec<&str> {
         texts.push(&view.query);
     }
     texts.extend(relation.materialized.iter().map(|materialized| &materialized.query));
-    texts.into_iter().map(String::as_str).chain(crate::ttl_expression::pinned(relation)).collect()
+    texts.into_iter().map(String::as_str).chain(relation.ttl_expression.as_deref()).collect()
 }

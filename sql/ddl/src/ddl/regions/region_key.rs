@@ -58,8 +58,8 @@ impl DdlRun<'_> {
         Ok(())
     }
 
-    /// Sets a stored option of a relation. An empty value removes it.
-    pub(crate) fn store_option(&mut self, id: Oid, option: StorageOption) -> Result<()> {
+    /// Sets a storage parameter of a relation. An empty value removes it.
+    fn store_option(&mut self, id: Oid, option: StorageOption) -> Result<()> {
         let mut relation = self.current(id)?;
         relation.options.retain(|(name, _)| *name != option.0);
         relation.options.extend(Some(option).filter(|(_, value)| !value.is_empty()));

@@ -35,7 +35,7 @@ fn refuse_repeated(options: &[Parameter]) -> Result<()> {
 
 impl DdlRun<'_> {
     pub(super) async fn change_replication(&mut self, statement: &ReplicationStatement) -> Result<()> {
-        let mut all = self.replication()?;
+        let mut all = self.replication();
         match statement {
             ReplicationStatement::Publication { name, is_new, changes } => {
                 self.change_publication(&mut all, name, *is_new, changes).await?;
@@ -47,17 +47,17 @@ impl DdlRun<'_> {
         self.store_replication(&all)
     }
 
-    fn replication(&self) -> Result<Definitions> {
+    fn replication(&self) -> Definitions {
         Definitions::in_database(self.catalog(), self.database)
     }
 
     /// The database's descriptor is written only if it differs.
     fn store_replication(&mut self, all: &Definitions) -> Result<()> {
-        if *all == self.replication()? {
+        if *all == self.replication() {
             return Ok(());
         }
         let mut database = self.current_database()?;
-        all.store_in(&mut database)?;
+        database.replication = all.clone();
         self.changes.put(Descriptor::Database(database));
         Ok(())
     }
@@ -72,7 +72,7 @@ impl DdlRun<'_> {
 
     /// REASSIGN OWNED.
     pub(super) fn reassign_replication(&mut self, from: Oid, to: Oid) -> Result<()> {
-        let mut all = self.replication()?;
+        let mut all = self.replication();
         for publication in all.publications.iter_mut().filter(|publication| publication.owner == from) {
             self.give_publication(publication, to)?;
         }
@@ -85,7 +85,7 @@ impl DdlRun<'_> {
 
     /// DROP OWNED. As in PostgreSQL, subscriptions stay.
     pub(super) fn drop_owned_publications(&mut self, role: Oid) -> Result<()> {
-        let mut all = self.replication()?;
+        let mut all = self.replication();
         all.publications.retain(|publication| publication.owner != role);
         self.store_replication(&all)
     }

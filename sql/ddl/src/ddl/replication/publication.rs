@@ -251,7 +251,7 @@ impl DdlRun<'_> {
 
     /// After ATTACH or DETACH PARTITION: column lists and row filters follow the new ids of a table's columns.
     pub(in crate::ddl) fn renumber_published_columns(&mut self, table: Oid, new_id: &dyn Fn(u32) -> u32) -> Result<()> {
-        let mut all = self.replication()?;
+        let mut all = self.replication();
         for publication in &mut all.publications {
             if let Some(Some(list)) = publication.tables.get_mut(&table) {
                 list.iter_mut().for_each(|id| *id = new_id(*id));

@@ -130,7 +130,7 @@ impl DdlRun<'_> {
 
     /// The filters of a table and of its partitions that read a column.
     fn row_filters_of_column(&self, table: &RelationDescriptor, name: &str) -> Result<Vec<DependentFilter>> {
-        let (mut found, all) = (Vec::new(), self.replication()?);
+        let (mut found, all) = (Vec::new(), self.replication());
         let Some(column) = columns(table).iter().find(|column| column.name == name) else { return Ok(found) };
         for publication in all.publications.iter().filter(|publication| !publication.row_filters.is_empty()) {
             for id in self.partitions_below(table.id)?.into_iter().chain([table.id]) {
@@ -167,7 +167,7 @@ impl DdlRun<'_> {
             }
             return Err(error);
         }
-        let mut all = self.replication()?;
+        let mut all = self.replication();
         for publication in &mut all.publications {
             for filter in found.iter().filter(|filter| filter.publication == publication.id) {
                 publication.tables.remove(&filter.table);

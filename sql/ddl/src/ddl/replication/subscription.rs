@@ -148,7 +148,7 @@ impl DdlRun<'_> {
 
     async fn new_subscription(&self, all: &Definitions, name: &str) -> Result<Subscription> {
         must_be_new(all, name)?;
-        if all_subscriptions(self.catalog())?.len() >= SUBSCRIPTIONS_MAX {
+        if all_subscriptions(self.catalog()).len() >= SUBSCRIPTIONS_MAX {
             return error(SqlState::CONFIGURATION_LIMIT_EXCEEDED, format!("a cluster can have {SUBSCRIPTIONS_MAX} subscriptions at most"));
         }
         let mut subscription = Subscription::default();

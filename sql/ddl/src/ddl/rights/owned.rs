@@ -74,7 +74,7 @@ impl DdlRun<'_> {
             for trigger in d.event_triggers.iter().filter(|trigger| trigger.owner == role) {
                 tell(Some(d.id), trigger.id, format!("owner of event trigger {}", trigger.name));
             }
-            let replication = crate::catalog::replication::Definitions::of(d).unwrap_or_default();
+            let replication = &d.replication;
             for publication in replication.publications.iter().filter(|publication| publication.owner == role) {
                 tell(Some(d.id), publication.id, format!("owner of publication {}", publication.name));
             }

@@ -367,7 +367,7 @@ impl DdlRun<'_> {
             for object in relation.statistics.iter().filter(|object| object.expressions.iter().any(|text| mentions(text))) {
                 add((object.id, 0, 0), format!("statistics object {}", object.name), Part::Statistics(id, object.id));
             }
-            if crate::ttl_expression::pinned(relation).is_some_and(mentions) {
+            if relation.ttl_expression.as_deref().is_some_and(mentions) {
                 add((id, 4, 0), format!("row TTL of table {}", shown()), Part::RowTtl(id));
             }
             for trigger in relation.triggers.list.iter().filter(|trigger| trigger.parent.is_none() && trigger.mentions(mentions)) {

@@ -111,9 +111,7 @@ async fn add_to_companions(filling: &Filling<'_>, entries: Vec<Stored>, known: &
             unlisted.into_iter().try_for_each(|stale| cx.delete(stale))?;
         } else if !unlisted.is_empty() {
             companion.suffixes.extend(unlisted.iter().map(|entry| Companion::suffix_of(entry).to_vec()));
-            if companion.suffixes.len() > 1
-                && filling.layout().terms.is_empty()
-                && filling.index.companion() == Some(CompanionState::Pending)
+            if companion.suffixes.len() > 1 && filling.layout().terms.is_empty() && filling.index.companion == Some(CompanionState::Pending)
             {
                 let message = format!("index \"{}\" has several entries for one row", filling.index.name);
                 return Err(SqlError::new(SqlState::of("XX002"), message));

@@ -9,7 +9,6 @@ use meridian_storage::{Key, Span};
 use meridian_txn::api::{Columns, Scan};
 
 use super::CHECK_STEP_ROWS;
-use crate::catalog::colocation::Buckets;
 use crate::catalog::descriptor::{IndexDescriptor, RelationDescriptor, TableDescriptor};
 use crate::catalog::keys::{index_prefix, partition_prefix};
 use crate::error::Result;
@@ -77,7 +76,7 @@ impl CheckedTable {
     pub fn entries(&self, index: u32) -> Pages {
         let storage = self.descriptor.storage_id;
         let placed_like = if index == crate::catalog::large_values::INDEX { self.primary.id } else { index };
-        if let Some(buckets) = self.index(placed_like).ok().and_then(Buckets::of) {
+        if let Some(buckets) = self.index(placed_like).ok().and_then(|index| index.buckets) {
             return Pages(buckets.spans(&index_prefix(storage, index)).into());
         }
         Pages(match &self.numbers {

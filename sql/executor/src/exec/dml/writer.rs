@@ -166,7 +166,7 @@ impl TableWriter {
             (0..table.columns.len()).filter(|at| table.columns[*at].index_expression && table.computes(&table.columns[*at])).collect();
         let is_building = |index: &IndexDescriptor| index.unique && index.state != IndexState::Public && !Control::IndexEntryOwner.is_off();
         let building = table.kept_indexes().enumerate().filter(|(_, index)| is_building(index)).map(|(at, _)| at).collect();
-        let companions = table.kept_indexes().enumerate().filter(|(_, index)| index.companion().is_some()).map(|(at, _)| at).collect();
+        let companions = table.kept_indexes().enumerate().filter(|(_, index)| index.companion.is_some()).map(|(at, _)| at).collect();
         let records_xmin = relation.initial_xmin().is_some();
         let large_columns = crate::catalog::large_values::columns(table);
         Ok(TableWriter {

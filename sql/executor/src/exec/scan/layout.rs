@@ -191,7 +191,7 @@ impl IndexLayout {
             }
         }
         values.sort_unstable_by_key(|part| part.column);
-        let (buckets, shards) = (Buckets::of(index), Shards::of(index));
+        let (buckets, shards) = (index.buckets, Shards::of(index));
         let prefix = buckets.iter().flat_map(|buckets| buckets.prefix(0, 0)).chain(index_prefix(table.storage_id, index.id));
         let prefix = prefix.chain(shards.iter().flat_map(|_| [0; SHARD_BYTES])).collect();
         let (unique, nulls_equal) = (index.unique || primary, index.nulls_not_distinct);

@@ -483,22 +483,6 @@ pub fn columns_of(table: &TableDescriptor) -> Vec<Named<'_>> {
     table.columns.iter().map(|c| (c.name.as_str(), c.ty, c.typmod)).collect()
 }
 
-/// Finds a relation as statements do: for DDL. `Ok(None)`: there is none of this name.
-pub(crate) fn find_relation(cx: &PlanContext<'_>, name: &ObjectName) -> Result<Option<Arc<RelationDescriptor>>> {
-    let source = Source::new("");
-    let mut params = Vec::new();
-    let mut binder = Binder::new(cx, &source, &mut params);
-    match binder.relation(name) {
-        Ok(Found::Relation(relation, _)) => Ok(Some(relation)),
-        Ok(Found::System(..)) => Ok(None),
-        Err(e) if e.code == SqlState::UNDEFINED_TABLE => Ok(None),
-        Err(e) => Err(e),
-    }
-}
-
-/// `NO_TYPMOD`, for callers that have no modifier.
-pub(crate) const ANY_TYPMOD: i32 = NO_TYPMOD;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -17,7 +17,6 @@ use super::selectivity::{EQUAL, ONE_SIDE, of_prefix, within};
 use super::skip_scan;
 use super::terms::{self, Found};
 use super::values::has_one_value;
-use crate::catalog::colocation::Buckets;
 use crate::catalog::descriptor::*;
 use crate::catalog::sharding::Shards;
 use crate::functions::like::like_prefix;
@@ -771,7 +770,7 @@ fn folding_of<'i>(index: &'i IndexDescriptor, keys: &[IndexKey], at: usize) -> O
 /// How many buckets a range has a stretch in. An equality on the first key of a co-located index names one, and so do equalities on all keys of a
 /// hash-sharded index.
 pub(super) fn buckets_read(index: &IndexDescriptor, range: &Range) -> f64 {
-    let colocated = Buckets::of(index).filter(|_| range.equal.is_empty()).map(|buckets| buckets.count);
+    let colocated = index.buckets.filter(|_| range.equal.is_empty()).map(|buckets| buckets.count);
     let sharded = Shards::of(index).filter(|_| range.equal.len() < index.keys.len()).map(Shards::count);
     colocated.or(sharded).map_or(1.0, f64::from)
 }

@@ -15,7 +15,6 @@ use super::estimate::Estimates;
 use super::lower::{Lowerer, Phys};
 use super::properties::order;
 use super::prune::{Partitions, partitions};
-use crate::catalog::colocation::Buckets;
 use crate::catalog::descriptor::{IndexDescriptor, IndexState, TableDescriptor};
 use crate::catalog::sharding::Shards;
 use crate::error::Result;
@@ -40,7 +39,7 @@ pub(super) fn under(
 ) -> Option<Path> {
     let [first, behind @ ..] = &index.keys[..] else { return None };
     let is_asked = |column: u32| sargs.iter().any(|s| s.column == column);
-    let has_buckets = Buckets::of(index).is_some() || Shards::of(index).is_some();
+    let has_buckets = index.buckets.is_some() || Shards::of(index).is_some();
     let plain = !index.inverted && index.exclusion.is_none() && partitions.numbers.is_empty() && !has_buckets;
     // A join would do all of it for each row of its other side.
     if !plain

@@ -19,7 +19,7 @@ use crate::session::upkeep::present_catalog;
 
 /// The spans of an index. None if it has no companion.
 fn spans_with_companion(catalog: &CatalogSnapshot, table: Oid, index: u32) -> Vec<Span> {
-    let index = find_index(catalog, table, |own| own.id == index && own.companion().is_some());
+    let index = find_index(catalog, table, |own| own.id == index && own.companion.is_some());
     let table = catalog.relations.get(&table).and_then(|relation| relation.table());
     table.zip(index).map(|(table, index)| index_spans(table, index)).unwrap_or_default()
 }

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use futures::FutureExt as _;
 
 use super::{Change, index_job};
-use crate::catalog::colocation::Buckets;
 use crate::catalog::descriptor::Oid;
 use crate::catalog::new_storage::unique_index_id;
 use crate::error::{Result, SqlError};
@@ -27,7 +26,7 @@ impl Session {
         let catalog = self.catalog().await?;
         // A later job names the index of an exclusion constraint by its id.
         let is_ingestible =
-            index_job::find_index(&catalog, table, |own| own.id == index && own.exclusion.is_none() && Buckets::of(own).is_none());
+            index_job::find_index(&catalog, table, |own| own.id == index && own.exclusion.is_none() && own.buckets.is_none());
         if is_ingestible.is_some() {
             if self.fill_rows(table, index, Size::Small).await? {
                 return Ok(index);

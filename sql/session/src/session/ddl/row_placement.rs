@@ -7,7 +7,7 @@ use meridian_txn::api::LockMode;
 
 use super::{Change, Changed, Notices};
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
-use crate::catalog::locality::regional_sequence::{KeyOwners, PARAMETER, wanted_regions};
+use crate::catalog::locality::regional_sequence::{KeyOwners, KeyOwnership, PARAMETER, wanted_regions};
 use crate::catalog::store::CatalogChanges;
 use crate::ddl::{Job, quote};
 use crate::error::{Result, SqlError, SqlState};
@@ -75,7 +75,7 @@ impl Session {
         let column = KeyOwners::key_column(relation).and_then(|id| table.column(id));
         let Some(column) = column.filter(|column| column.owned_sequence.is_some() && !regions.is_empty()) else {
             if former.is_some() {
-                self.change_catalog(Change::StoreOption(relation.id, KeyOwners::option(None))).await?;
+                self.change_catalog(Change::KeyOwnership(relation.id, None)).await?;
             }
             return Ok(());
         };
@@ -87,7 +87,8 @@ impl Session {
         let catalog = self.catalog().await?;
         let query = format!("SELECT pg_catalog.max({}) FROM {}", quote(&column.name), self.qualified_name(&catalog, relation));
         let floor = self.first_row(&query).await?.and_then(|row| row.first()?.as_i64()).unwrap_or(i64::MIN);
-        self.change_catalog(Change::StoreOption(relation.id, KeyOwners::option(Some((column.id, floor, &regions))))).await?;
+        let ownership = KeyOwnership { column: column.id, floor, regions: regions.clone() };
+        self.change_catalog(Change::KeyOwnership(relation.id, Some(ownership))).await?;
         // A region that has drawn few values would go on below the floor.
         match column.owned_sequence {
             Some(sequence) => self.replace_counters(sequence, &regions).await,

@@ -55,7 +55,7 @@ impl Session {
     /// All new counters go on above the last value of any old one.
     pub(super) async fn replace_counters(&mut self, sequence: Oid, regions: &[i32]) -> Result<()> {
         // This locks the sequence, so its position is final.
-        let before = self.change_catalog(Change::StoreOption(sequence, Counters::option(regions))).await?.before;
+        let before = self.change_catalog(Change::CounterRegions(sequence, regions.to_vec())).await?.before;
         let Some((relation, descriptor)) = sequence_in(&before, sequence) else { return Ok(()) };
         let mut counters = Counters::of(relation);
         let state = self.position(&counters).await?.unwrap_or(CountState { last: descriptor.start, called: false });

@@ -56,7 +56,7 @@ pub(super) async fn count_stopped_subscriptions(database: &Database) -> Result<(
         let mut txn = reader(&*database.kv, Some(database.kv.follower_read_timestamp()));
         Ok(state::read::<Failures>(&mut *txn, &subscription.to_be_bytes()).await?.is_some_and(|failures| failures.present.is_some()))
     }
-    let all = all_subscriptions(&database.catalog.latest())?;
+    let all = all_subscriptions(&database.catalog.latest());
     let disabled = all.iter().filter(|(_, subscription)| !subscription.is_enabled && subscription.disables_on_error);
     let reads: Vec<_> = disabled.map(|(_, subscription)| has_failed(database, subscription.id)).collect();
     let count = try_join_all(reads).await?.into_iter().map(u64::from).sum();

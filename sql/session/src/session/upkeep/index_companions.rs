@@ -21,7 +21,7 @@ pub(super) fn outdated(catalog: &CatalogSnapshot) -> Vec<(&RelationDescriptor, &
     for relation in catalog.relations.values() {
         let Some(table) = relation.table() else { continue };
         let is_outdated = |index: &&IndexDescriptor| {
-            index.state == IndexState::Public && index.companion() != Some(CompanionState::Complete) && index.needs_companion(table)
+            index.state == IndexState::Public && index.companion != Some(CompanionState::Complete) && index.needs_companion(table)
         };
         found.extend(table.indexes.iter().filter(is_outdated).map(|index| (&**relation, index)));
     }

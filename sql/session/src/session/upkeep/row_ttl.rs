@@ -19,7 +19,6 @@ use crate::ddl::quote;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::quote_literal;
 use crate::session::{Database, Session};
-use crate::ttl_expression;
 
 /// A job skips a row that stays locked for so long.
 const LOCK_TIMEOUT: &str = "1s";
@@ -86,7 +85,7 @@ impl Target {
             }
             None => vec![ROWID_NAME.to_owned()],
         };
-        let pinned = ttl_expression::pinned(relation);
+        let pinned = relation.ttl_expression.as_deref();
         let is_unpinned = pinned.is_none() && row_ttl::parameter(relation, row_ttl::EXPRESSION).is_some();
         ttl.expiration = pinned.map_or(ttl.expiration, str::to_owned);
         let schema = quote(&catalog.schemas.get(&relation.schema)?.name);

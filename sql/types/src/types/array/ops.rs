@@ -237,6 +237,7 @@ impl Array {
         Ok(self.slice(&[(None, Some(lower + (length - n) - 1))]))
     }
     /// An array of arrays: `ARRAY[a, b]` over array values, all of one shape.
+    #[cfg(test)]
     pub(crate) fn nest(parts: &[&Array]) -> Result<Option<Array>> {
         let Some(first) = parts.first() else { return Ok(None) };
         if parts.iter().any(|p| p.dims != first.dims) {

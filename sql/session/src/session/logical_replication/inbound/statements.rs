@@ -55,7 +55,7 @@ fn in_block(what: &str) -> SqlError {
 impl Session {
     /// The definitions that the open transaction sees.
     pub(in crate::session) async fn replication_definitions(&mut self) -> Result<Definitions> {
-        Definitions::in_database(&*self.catalog().await?, self.database)
+        Ok(Definitions::in_database(&*self.catalog().await?, self.database))
     }
 
     /// Completes a statement whose change of the catalog is in the open transaction. `is_whole`: it is the only one there.

@@ -39,12 +39,12 @@ pub(in crate::session) fn subscription_jobs(catalog: &CatalogSnapshot) -> Result
         let spec = JobSpec::new(JobKind::Subscription, id, (owner, database), &format!("subscription {name}"));
         Ok(spec.with_schedule(Schedule::Continuous).with_input(encode(&(revision, owner))?))
     };
-    all_subscriptions(catalog)?.into_iter().filter(|(_, subscription)| subscription.is_enabled).map(spec).collect()
+    all_subscriptions(catalog).into_iter().filter(|(_, subscription)| subscription.is_enabled).map(spec).collect()
 }
 
 pub(in crate::session) async fn run_subscription(database: &Arc<Database>, run: &Arc<Run>) -> Result<()> {
     let (of, id) = (run.job.spec.database, run.job.spec.oid());
-    let all = Definitions::in_database(&*present_catalog(database).await?, of)?.subscriptions;
+    let all = Definitions::in_database(&*present_catalog(database).await?, of).subscriptions;
     let Some(subscription) = all.into_iter().find(|subscription| subscription.id == id && subscription.is_enabled) else { return Ok(()) };
     let (failures, failed_at, unbatched) = if run.job.checkpoint.is_empty() { Default::default() } else { decode(&run.job.checkpoint)? };
     let mut worker =

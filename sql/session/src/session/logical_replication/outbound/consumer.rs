@@ -36,7 +36,7 @@ impl Consumer {
     /// `42704` if a selected publication does not exist. The consumer would otherwise miss changes without an error.
     pub(super) fn check_publications(&self, selection: &Selection) -> Result<()> {
         let Selection::Publications(names) = selection else { return Ok(()) };
-        let definitions = Definitions::in_database(&self.database.catalog.latest(), self.of)?;
+        let definitions = Definitions::in_database(&self.database.catalog.latest(), self.of);
         names.iter().try_for_each(|name| definitions.publication(name).map(drop))
     }
 }

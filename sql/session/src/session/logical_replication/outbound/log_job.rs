@@ -28,8 +28,8 @@ const IDLE_ROUND_EVERY: Duration = Duration::from_secs(10);
 const TRIM_EVERY: Duration = Duration::from_secs(15);
 
 fn has_published_tables(catalog: &CatalogSnapshot) -> bool {
-    let mut all = catalog.databases.values().filter_map(|database| Definitions::of(database).ok());
-    all.any(|of| !of.publications.is_empty() || of.recording.is_some_and(|slots| !slots.is_empty()))
+    let mut all = catalog.databases.values().map(|database| &database.replication);
+    all.any(|of| !of.publications.is_empty() || of.recording.as_ref().is_some_and(|slots| !slots.is_empty()))
 }
 
 /// The job exists from the first publication or slot on.
@@ -93,7 +93,7 @@ async fn clean_up_slots(database: &Database, catalog: &CatalogSnapshot, all: &BT
                 slots::remove_locked(database, name, &lock).await?;
             }
         } else if slot.start.is_some_and(|start| start.is_provisional)
-            && !Definitions::in_database(catalog, slot.database)?.publications.is_empty()
+            && !Definitions::in_database(catalog, slot.database).publications.is_empty()
         {
             slots::edit(database, name, |slot| slot.start.iter_mut().for_each(|start| start.is_provisional = false)).await?;
         }
@@ -119,7 +119,7 @@ async fn start_idle_slots(database: &Database, all: &BTreeMap<String, Slot>, pid
 async fn update_recording(database: &Arc<Database>, catalog: &CatalogSnapshot, all: &BTreeMap<String, Slot>, pid: i32) -> Result<()> {
     let databases: Vec<_> = catalog.databases.values().map(|descriptor| descriptor.id).collect();
     for of in databases {
-        let definitions = Definitions::in_database(catalog, of)?;
+        let definitions = Definitions::in_database(catalog, of);
         if definitions.recording.is_none() && !definitions.publications.is_empty() {
             recorded_tables::edit(database, (of, false), |_| ()).await?;
         }

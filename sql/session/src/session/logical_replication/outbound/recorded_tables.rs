@@ -15,7 +15,7 @@ use crate::session::ddl::Change;
 use crate::session::upkeep::{TextRows, open_session, present_catalog};
 
 pub(super) async fn present_definitions(database: &Database, of: Oid) -> Result<Definitions> {
-    Definitions::in_database(&*present_catalog(database).await?, of)
+    Ok(Definitions::in_database(&*present_catalog(database).await?, of))
 }
 
 /// Turns the recording of a database on, and edits the tables of its slots. It waits for the writers of the added tables: without a limit
@@ -27,9 +27,8 @@ pub(super) fn edit<'d>(
 ) -> BoxFuture<'d, Result<()>> {
     let edited = move |catalog: &Arc<CatalogSnapshot>| {
         let mut descriptor = catalog.databases.get(&of)?.as_ref().clone();
-        let mut all = Definitions::of(&descriptor).ok()?;
-        edit(all.recording.get_or_insert_default());
-        all.store_in(&mut descriptor).ok().map(|()| Descriptor::Database(descriptor))
+        edit(descriptor.replication.recording.get_or_insert_default());
+        Some(Descriptor::Database(descriptor))
     };
     Box::pin(async move {
         let catalog = present_catalog(database).await?;

@@ -64,7 +64,7 @@ impl Recorders {
             catalog.relations.get(&table).and_then(|of| catalog.relations.get(&of.partition.as_ref().map_or(table, |of| of.table)));
         let Some(holder) = holder.filter(|holder| Some(holder.id) != self.scratch_table) else { return Ok(None) };
         if cache.versions != versions || cache.tables.len() >= TABLES_MAX {
-            *cache = Cache { versions, definitions: Definitions::in_database(newest, holder.database)?.into(), ..Cache::default() };
+            *cache = Cache { versions, definitions: Definitions::in_database(newest, holder.database).into(), ..Cache::default() };
         }
         let recorder = Recorder::new(catalog, holder, &cache.definitions)?.map(Arc::new);
         cache.tables.insert(table, recorder.clone());

@@ -14,7 +14,6 @@ use meridian_txn::api::{LockMode, LockWait, ObjectLock, Queueing, RecordedCommit
 use super::super::positions::{consumed_at, head, lsn_at, position_after, times_of};
 use super::format::{self, Label};
 use crate::catalog::descriptor::Oid;
-use crate::catalog::replication::Definitions;
 use crate::catalog::replication::log::{self, FIRST_LSN, Head, LogStart, MARK_BYTES, Page, Transaction, is_lsn};
 use crate::catalog::replication::state;
 use crate::error::{Result, SqlError};
@@ -37,7 +36,7 @@ pub(super) fn commit_lock(database: Oid, mode: LockMode) -> ObjectLock {
 /// Whether the cluster has had a slot or a recorded table.
 pub(in super::super) async fn has_begun(database: &Database) -> Result<bool> {
     let catalog = database.catalog.latest();
-    let has_recorded = catalog.databases.values().any(|descriptor| Definitions::of(descriptor).is_ok_and(|all| all.recording.is_some()));
+    let has_recorded = catalog.databases.values().any(|descriptor| descriptor.replication.recording.is_some());
     Ok(has_recorded || head(&database.kv, None).await?.lsn > 0)
 }
 

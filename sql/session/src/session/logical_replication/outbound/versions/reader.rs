@@ -156,8 +156,7 @@ impl VersionReader {
     /// Fails if a publication is gone for good. Its consumer would otherwise pass over changes without a word.
     fn check_publications(&self, catalog: &CatalogSnapshot) -> Result<()> {
         let Selection::Publications(names) = &self.selection else { return Ok(()) };
-        let (then, now) =
-            (Definitions::in_database(catalog, self.of)?, Definitions::in_database(&self.database.catalog.latest(), self.of)?);
+        let (then, now) = (Definitions::in_database(catalog, self.of), Definitions::in_database(&self.database.catalog.latest(), self.of));
         names.iter().try_for_each(|name| then.publication(name).or_else(|_| now.publication(name)).map(|_| ()))
     }
 

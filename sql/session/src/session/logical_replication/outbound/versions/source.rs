@@ -9,7 +9,7 @@ use super::super::consumer::Selection;
 use super::super::relation::{describe, schema_name};
 use super::super::row_filter::RowFilter;
 use super::unique_keys::UniqueKey;
-use crate::catalog::colocation::{Buckets, ordinary_key};
+use crate::catalog::colocation::ordinary_key;
 use crate::catalog::descriptor::Oid;
 use crate::catalog::keys::{index_prefix, partition_prefix};
 use crate::catalog::replication::{Definitions, Publication, PublishedTable, published_tables};
@@ -38,7 +38,7 @@ impl Source {
         let (storage, primary) = (stored.storage_id, &stored.primary);
         let prefix =
             table.partition.map_or_else(|| index_prefix(storage, primary.id), |number| partition_prefix(storage, primary.id, number));
-        let spans = Buckets::of(primary).map_or_else(|| vec![Span::prefix(prefix.clone())], |buckets| buckets.spans(&prefix));
+        let spans = primary.buckets.map_or_else(|| vec![Span::prefix(prefix.clone())], |buckets| buckets.spans(&prefix));
         let (relation, columns) = describe(catalog, &table, stored);
         let reader = IndexLayout::new(stored, primary)?.reader(stored, &columns)?;
         let unique_keys = if table.operations.update { UniqueKey::all_of(stored) } else { Vec::new() };
@@ -67,7 +67,7 @@ pub(super) struct Sources {
 impl Sources {
     /// Shares what has not changed with `before`. A publication that does not exist yet has no tables.
     pub fn of(catalog: Arc<CatalogSnapshot>, database: Oid, selection: &Selection, before: Option<&Sources>) -> Result<Self> {
-        let (definitions, mut everything) = (Definitions::in_database(&catalog, database)?, Publication::default());
+        let (definitions, mut everything) = (Definitions::in_database(&catalog, database), Publication::default());
         (everything.has_all_tables, everything.is_via_root) = (true, matches!(selection, Selection::AllRoots));
         let publications: Vec<&Publication> = match selection {
             Selection::Publications(names) => names.iter().filter_map(|name| definitions.publication(name).ok()).collect(),

@@ -14,7 +14,7 @@ use crate::session::logical_replication::reader;
 impl Session {
     /// Returns the error of one of the checks below, unless all slots of the database get new changes from the change log.
     pub(in crate::session) async fn refuse_unless_recorded(&mut self, refusal: SqlError) -> Result<()> {
-        if Definitions::in_database(&self.db.catalog.latest(), self.database)?.recording.is_none() {
+        if Definitions::in_database(&self.db.catalog.latest(), self.database).recording.is_none() {
             return Err(refusal);
         }
         let slots = state::slots(&mut *reader(&*self.db.kv, None)).await?;
@@ -40,8 +40,8 @@ impl Session {
         }
         let [committed, before, altered] =
             [&*self.db.catalog.latest(), before, after].map(|catalog| Definitions::in_database(catalog, self.database));
-        let (committed, before) = (committed?.publications, before?.publications);
-        for publication in altered?.publications.iter().filter(|publication| !before.contains(publication)) {
+        let (committed, before) = (committed.publications, before.publications);
+        for publication in altered.publications.iter().filter(|publication| !before.contains(publication)) {
             let [Some(first), Some(last)] = [&committed, &before].map(|all| all.iter().find(|old| old.id == publication.id)) else {
                 continue;
             };
@@ -66,7 +66,7 @@ impl Session {
         }
         let committed = self.db.catalog.latest();
         let storage = |table: &PublishedTable| (table.holder.table().map(|stored| stored.storage_id), table.partition);
-        for publication in Definitions::in_database(after, self.database)?.publications.iter().filter(|of| !of.operations.truncate) {
+        for publication in Definitions::in_database(after, self.database).publications.iter().filter(|of| !of.operations.truncate) {
             let [first, last, next] = [&*committed, before, after].map(|catalog| self.published_among(catalog, publication, &written));
             let (first, last, next) = (first?, last?, next?);
             let has_other_storage = |all: &BTreeMap<Oid, PublishedTable>, table: &PublishedTable| {
@@ -89,7 +89,7 @@ impl Session {
             return Ok(());
         }
         let former_holder = |id: Oid| before.relations.get(&id).map(|old| old.partition.as_ref().map_or(id, |of| of.table));
-        for publication in Definitions::in_database(after, self.database)?.publications.iter().filter(|of| !of.row_filters.is_empty()) {
+        for publication in Definitions::in_database(after, self.database).publications.iter().filter(|of| !of.row_filters.is_empty()) {
             let old = published_tables(before, self.database, &[publication])?;
             for table in published_tables(after, self.database, &[publication])? {
                 let Some(former) = former_holder(table.id).filter(|former| *former != table.holder.id) else { continue };
@@ -117,7 +117,7 @@ impl Session {
         if written.is_empty() || !markers::are_needed(after, self.database) {
             return Ok(());
         }
-        for publication in Definitions::in_database(after, self.database)?.publications.iter().filter(|of| !of.operations.truncate) {
+        for publication in Definitions::in_database(after, self.database).publications.iter().filter(|of| !of.operations.truncate) {
             let old = self.published_among(&before, publication, &written)?;
             for (id, table) in self.published_among(after, publication, &written)? {
                 if old.get(&id).is_some_and(|old| table.has_unmatched_rows(old))
