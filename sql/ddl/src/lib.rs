@@ -13,7 +13,7 @@ pub use ddl::types::conform::padded_columns;
 pub use ddl::vector_index::CodebookChange;
 
 // Modules of lower crates, so that `crate::` paths reach them.
-use meridian_sql_catalog::{analyze_options, catalog, dependency, rights, ttl_expression};
+use meridian_sql_catalog::{analyze_options, catalog, dependency, rights};
 use meridian_sql_functions::functions;
 use meridian_sql_planner::plan;
 use meridian_sql_syntax::{front, grammar};

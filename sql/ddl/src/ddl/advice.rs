@@ -68,7 +68,7 @@ impl DdlRun<'_> {
             Ok(())
         })?;
         // ANALYZE reads a partition as a part of its table.
-        let is_used = |option: &str| is_stored && relation.partition.is_none() && option == distinct_option(&relation);
+        let is_used = |option: &str| relation.partition.is_none() && option == distinct_option(&relation);
         for (option, _) in added.iter().filter(|(option, _)| !is_used(option)) {
             self.no_effect(&format!("option \"{option}\" of this column"));
         }

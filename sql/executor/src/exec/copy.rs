@@ -105,7 +105,7 @@ impl BulkWriter {
         // The session may have given the table new storage.
         let present = cx.relation(self.writer.relation.id)?;
         if held.is_large() && present.partition.is_none() && storage_prefix(&present)? != storage_prefix(&self.writer.relation)? {
-            *self = BulkWriter::new(&present, self.checks.clone(), false)?;
+            *self = BulkWriter::new(&present, self.checks.clone())?;
         }
         if held.is_large() && cx.txn.can_ingest(&storage_prefix(&self.writer.relation)?) {
             self.writer.prepare(cx).await?;

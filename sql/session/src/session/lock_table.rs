@@ -11,7 +11,7 @@ impl Session {
     /// Locks tables, one after the other as they are named.
     pub(super) async fn lock_whole(&mut self, names: &[ast::ObjectName], mode: &str, nowait: bool) -> Result<()> {
         let mode = object_locks::mode_named(mode).ok_or_else(|| SqlError::internal("an unknown lock mode"))?;
-        if mode > LockMode::RowExclusive && self.transaction().read_only {
+        if mode.is_strong() && self.transaction().read_only {
             let message = "cannot execute LOCK TABLE in a read-only transaction";
             return Err(SqlError::new(SqlState::READ_ONLY_SQL_TRANSACTION, message));
         }

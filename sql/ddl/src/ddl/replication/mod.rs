@@ -7,7 +7,7 @@ mod subscription;
 pub use self::subscription::RemoteWork;
 use super::DdlRun;
 use crate::catalog::descriptor::Oid;
-use crate::catalog::replication::{self, Definitions};
+use crate::catalog::replication::Definitions;
 use crate::catalog::store::Descriptor;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{Parameter, ReplicationStatement};

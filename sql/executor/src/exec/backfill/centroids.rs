@@ -29,7 +29,7 @@ pub async fn train_codebook(
     let (Some(metric), Some((column, dimensions))) = (index.metric(), index.vector_column(table)) else { return Ok(None) };
     let is_computed = column.index_expression || index.predicate.is_some();
     let columns = if is_computed { table.columns.iter().map(|column| column.id).collect() } else { vec![column.id] };
-    let plan = rows_of(relation, columns, None)?;
+    let plan = rows_of(relation, columns)?;
     let Node::Scan(scan) = &plan.node else { return Err(SqlError::internal("no scan")) };
     let (mut operator, ordinal, calls) = (ScanOperator::new(scan), ordinal_of(table, column.id)?, computes_with_calls(checks));
     let (mut sample, mut memory) = (Sample::new(table, index, dimensions), cx.memory.reservation());
