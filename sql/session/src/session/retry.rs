@@ -7,7 +7,7 @@ use meridian_txn::api::{KvError, RetryCause, Savepoint};
 
 use super::Session;
 use super::checkpoint::Checkpoint;
-use crate::error::{Result, SqlError};
+use crate::error::{Result, SqlError, SqlState};
 use crate::exec::dml::describe::{DescribedKey, describe_key};
 
 /// Retries after a deadlock where the cycle may run through locks that a retry does not release.

@@ -36,7 +36,6 @@ impl Session {
         copy: &Copy,
         name: &ast::ObjectName,
         names: &[String],
-        commit: Commit,
         sink: &mut dyn ResultSink,
     ) -> Result<u64> {
         let named = loop {
@@ -83,7 +82,7 @@ impl Session {
         self.env.functions.statistics.monitor().advance(|progress| progress.table = named.id);
         let parsed = self.parsed_columns(&relation, columns).await?;
         let target = Target { relation: &relation, columns: &parsed, given, never_null, null_in_quotes };
-        let written = self.load(&relation, &target, Input::new(options, &target), filter.as_ref(), commit, sink).await?;
+        let written = self.load(&relation, &target, Input::new(options, &target), filter.as_ref(), sink).await?;
         self.count_loaded(relation.id, written);
         Ok(written)
     }
@@ -122,7 +121,6 @@ impl Session {
         target: &Target<'_>,
         mut input: Input,
         filter: Option<&Expr>,
-        commit: Commit,
         sink: &mut dyn ResultSink,
     ) -> Result<u64> {
         self.transaction().kv.begin_statement();

@@ -58,7 +58,7 @@ impl Session {
         };
         let progress = self.show_progress(LongCommand::Copy { is_from: copy.from, has_file: matches!(copy.end, CopyEnd::File(_)) }, 0);
         let rows = match &copy.source {
-            CopySource::Table(name, columns) if copy.from => self.copy_from(copy, name, columns, commit, sink).await?,
+            CopySource::Table(name, columns) if copy.from => self.copy_from(copy, name, columns, sink).await?,
             source => self.copy_to(source, &copy.options, commit, sink).await?,
         };
         drop(progress);
