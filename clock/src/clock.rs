@@ -454,7 +454,7 @@ mod tests {
             began.elapsed().as_nanos() / 1_000_000
         };
         let steady = Clock::alone(Arc::new(crate::SharedHostClock), None).unwrap();
-        let off = controls::switch_off(&[Control::SteadyTime]);
+        let off = crate::controls::switch_off(&[Control::SteadyTime]);
         let plain = Clock::alone(Arc::new(crate::SharedHostClock), None).unwrap();
         drop(off);
         for _ in 0..5 {

@@ -89,6 +89,7 @@ impl ManualClock {
     }
 
     /// Makes reads fail as an undisciplined kernel's do, or work again.
+    #[cfg(test)]
     pub(crate) fn set_failing(&self, failing: bool) {
         self.failing.store(failing, Ordering::SeqCst);
     }
@@ -159,6 +160,7 @@ impl SimulatedClock {
     }
 
     /// Makes reads fail as an undisciplined kernel's do, or work again.
+    #[cfg(test)]
     pub(crate) fn set_failing(&self, failing: bool) {
         self.failing.store(failing, Ordering::SeqCst);
     }

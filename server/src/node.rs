@@ -146,7 +146,7 @@ impl Node {
             },
             on.txn,
         );
-        let system = System::new(kv.clone() as Arc<Kv>);
+        let system = System::new(kv.clone());
         on.tasks.spawn(offer_first_range(store.clone(), registry.clone()));
         store.set_system_kv(system.clone());
         registry.start(system, store.clone());

@@ -25,26 +25,22 @@ const ANSWER_WITHIN: Duration = Duration::from_millis(500);
 const NODES: u32 = 1024;
 
 /// Lets the sessions of this node be seen and ended from others, and theirs from here.
-pub fn exchange(node: &Node, port: &Arc<SqlListener>, transport: Arc<dyn Transport>) {
-    exchange_with(node, port, transport, None);
-}
-
-/// Like [`exchange`], and passes the console's messages, which share the service, to `console`.
-pub(crate) fn exchange_with(node: &Node, port: &Arc<SqlListener>, transport: Arc<dyn Transport>, console: Option<Arc<dyn Handler>>) {
+/// The console's messages share the service, and go to `console`.
+pub(crate) fn exchange(node: &Node, port: &Arc<SqlListener>, transport: Arc<dyn Transport>, console: Arc<dyn Handler>) {
     transport.serve(Service::Sql, Arc::new(Receiver(node.database.clone(), console, node.registry.clone())));
     node.database.meet(Arc::new(Others { transport, registry: node.registry.clone(), port: Arc::downgrade(port) }));
 }
 
 /// Answers other nodes.
-struct Receiver(Arc<Database>, Option<Arc<dyn Handler>>, Arc<Registry>);
+struct Receiver(Arc<Database>, Arc<dyn Handler>, Arc<Registry>);
 
 #[async_trait]
 impl Handler for Receiver {
     fn message(&self, _from: NodeId, _body: Bytes) {}
 
     async fn call(&self, from: NodeId, body: Bytes) -> Result<Bytes, String> {
-        if let (Some(console), Some(crate::console::MESSAGE_TAG)) = (&self.1, body.first().copied()) {
-            return console.call(from, body).await;
+        if body.first() == Some(&crate::console::MESSAGE_TAG) {
+            return self.1.call(from, body).await;
         }
         if body[..] == [crate::survival::MESSAGE_TAG] {
             return crate::survival::answer(&self.0, &self.2).await;

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use meridian_clock::controls::Control;
-use meridian_txn::Kv;
 use meridian_txn::solo::NetworkFaults;
 use tokio::time::sleep;
 

@@ -97,13 +97,6 @@ impl RowWriter {
         self.out
     }
 
-    /// The finished row; the writer starts anew with its buffer, for loops.
-    pub(crate) fn finish_and_reset(&mut self) -> Vec<u8> {
-        self.last = 0;
-        let capacity = self.out.len();
-        std::mem::replace(&mut self.out, Vec::with_capacity(capacity))
-    }
-
     fn header(&mut self, id: ColumnId, kind: u64) {
         assert!(id > self.last, "column {id} after {}: columns are written with ascending ids", self.last);
         put_varint(&mut self.out, (u64::from(id - self.last) << KIND_BITS) | kind);

@@ -14,10 +14,11 @@ const SEEDS_MAX: u64 = 200;
 
 /// One test for each control, with the seed that notices its absence. A control without a line here does not compile.
 macro_rules! recorded_seeds {
-    ($($test:ident: $control:ident, $seed:literal;)*) => {
+    ([$($elsewhere:ident),*] $($test:ident: $control:ident, $seed:literal;)*) => {
         fn recorded_seed(control: Control) -> u64 {
             match control {
                 $(Control::$control => $seed,)*
+                $(Control::$elsewhere)|* => panic!("{control} has its test beside its feature"),
             }
         }
         $(
@@ -30,6 +31,14 @@ macro_rules! recorded_seeds {
 }
 
 recorded_seeds! {
+    // These have their tests beside their features.
+    [
+        ParentRowLock, IndexBuildYields, DecidedAttempts, SystemReplication, Relays, ElectionPacing, EvictedReads, MissedReads,
+        RowHandover, DelegatedValidation, RowsFollowParent, KeyClaims, GlobalParentLocks, AbsentKeyValidation, JobFence, LayerCoverage,
+        UndecidedEntries, LeafSnapshot, LeafReads, LeafOwnWrites, FragmentRetry, FlushBeforeIngest, IngestTimestamp, IngestedReads,
+        IngestedDuplicates, StorageOwner, PageUnchanged, PageFence, ExchangeEnd, OverlaidRows, FastPathLocks, RelayedTimestamp,
+        LeaseRelays, StatusOverlay, Copysets, UnsentCounts, LeaseProbes, KeyWriters, IndexCompanions, DetachedAnchors
+    ]
     start_at_latest: StartAtLatest, 2;
     read_intents: ReadIntents, 1;
     reply_rule: ReplyRule, 2;

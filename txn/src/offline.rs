@@ -148,18 +148,19 @@ mod tests {
         store.apply(&std::mem::take(&mut batch)).unwrap();
         at_anchor.inspect(|write| write(&mut batch));
         anchor_store.apply(&batch).unwrap();
-        let complete = resolve_without_closed(&store, &Span::all(), second(1000), &|_| at_anchor.map(|_| &anchor_store as &dyn Engine)).unwrap();
+        let complete =
+            resolve_without_closed(&store, &Span::all(), second(1000), &|_| at_anchor.map(|_| &anchor_store as &dyn Engine)).unwrap();
         (complete, mvcc::get(&store, b"k", Timestamp::MAX).unwrap().map(|version| version.ts))
     }
 
-fn resolve_without_closed<'a>(
-    store: &dyn Engine,
-    span: &Span,
-    until: Timestamp,
-    store_of: &dyn Fn(&[u8]) -> Option<&'a dyn Engine>,
-) -> Result<Timestamp> {
-    resolve_intents(store, span, until, &|key| store_of(key).map(|store| Replica::new(store, None)))
-}
+    fn resolve_without_closed<'a>(
+        store: &dyn Engine,
+        span: &Span,
+        until: Timestamp,
+        store_of: &dyn Fn(&[u8]) -> Option<&'a dyn Engine>,
+    ) -> Result<Timestamp> {
+        resolve_intents(store, span, until, &|key| store_of(key).map(|store| Replica::new(store, None)))
+    }
 
     #[test]
     fn an_intent_becomes_a_version_or_nothing_or_lowers_the_timestamp() {

@@ -176,6 +176,7 @@ impl From<Action> for Decision {
 
 /// The next step for `range`, whose lease `us` holds. `nodes` by id. `wish`: what a table wants of it. `demand`: what the range is asked for; as long as that is not known, the
 /// lease stays.
+#[cfg(test)]
 pub(crate) fn next_action(
     range: &RangeDescriptor,
     nodes: &[Candidate],

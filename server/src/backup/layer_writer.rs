@@ -166,7 +166,17 @@ impl<'a> LayerWriter<'a> {
         }
         self.destinations.hide_keys(&mut chunks);
         let cluster = &self.timeline.cluster;
-        Ok((id, Manifest { borders, chunk_key, previous, extent, ..Manifest::new(id, cluster.id.clone(), cluster.kv().version().get(), chunks) }, tail))
+        Ok((
+            id,
+            Manifest {
+                borders,
+                chunk_key,
+                previous,
+                extent,
+                ..Manifest::new(id, cluster.id.clone(), cluster.kv().version().get(), chunks)
+            },
+            tail,
+        ))
     }
 
     /// The error of spans that this layer may not hold, if `spans` has any.

@@ -248,7 +248,7 @@ pub(crate) async fn run(options: ServeOptions) -> Result<()> {
     }
     let listener = SqlListener::new(node.database.clone(), clients::wire_config(&files, &flags.clients, &security));
     listener.serve_backups(BackupService::start(&node, flags.locality.clone(), backups, security.audit.clone(), is_encrypted));
-    crate::sessions::exchange_with(&node, &listener, transport.clone(), Some(console.start(&node, &listener, transport.clone())));
+    crate::sessions::exchange(&node, &listener, transport.clone(), console.start(&node, &listener, transport.clone()));
     *status.node.lock() = Some((node.clone(), listener.clone()));
     tasks.spawn(status::probe(status.clone(), node.clone(), root_password, greeting::serving(&options)));
     let database = node.database.clone();

@@ -20,7 +20,13 @@ const MECHANISM: &str = "SCRAM-SHA-256";
 
 /// Proves the client's knowledge of the password whose `verifier` (PostgreSQL's `SCRAM-SHA-256$…` form) is given. A user without one
 /// goes through the same exchange with a made-up verifier, so that names cannot be probed, and fails at its end.
-pub(crate) async fn authenticate(io: &mut ClientIo, place: &LoginSlot, user: &str, verifier: Option<&str>, secret: &LoginSecret) -> Result<()> {
+pub(crate) async fn authenticate(
+    io: &mut ClientIo,
+    place: &LoginSlot,
+    user: &str,
+    verifier: Option<&str>,
+    secret: &LoginSecret,
+) -> Result<()> {
     io.set_max_message_bytes(MAX_AUTH_BYTES);
     backend::put(&mut io.output, &Authentication::SASL(vec![MECHANISM.into()]));
     io.flush().await?;

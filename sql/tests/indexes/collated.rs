@@ -2,7 +2,6 @@
 
 use meridian_sql::catalog::descriptor::{PartitionBound, RangeBound, RelationDescriptor, RelationKind};
 use meridian_sql::catalog::store::CatalogChanges;
-use meridian_txn::Kv;
 use meridian_txn::api::{LockWait, TxnOptions};
 
 use crate::client::{Client, Gateways, simulated};

@@ -227,7 +227,7 @@ pub async fn stalled_split(cluster: &Arc<Cluster>, rng: &mut Rng) {
     cluster.machines[victim].set_sync_time(stall);
     sleep(how_long(rng, 0, 30)).await;
     tracing::info!(range = %range.id, ?at, leaseholder = %process.id(), ?stall, "nemesis splits beside a stalled disk");
-    let kv: Arc<Kv> = process.kv.clone();
+    let kv = process.kv.clone();
     drop(process);
     let _ = tokio::time::timeout(stall, kv.split_at(at)).await;
     cluster.machines[victim].set_sync_time(cluster.plan.sync_time);

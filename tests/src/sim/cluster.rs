@@ -177,7 +177,7 @@ impl Cluster {
         };
         match Process::start(&self.plan, &self.network, &self.machines[index], disk, incarnation, join, &self.observer).await {
             Ok(process) => {
-                let kv: Arc<Kv> = process.kv.clone();
+                let kv = process.kv.clone();
                 *self.slots[index].process.lock() = Some(Arc::new(process));
                 self.slots[index].up.replace(Some(kv));
             }

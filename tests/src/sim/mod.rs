@@ -58,7 +58,6 @@ use std::time::Duration;
 use meridian_clock::{Timestamp, polls};
 use meridian_replication::api::{RangeDescriptor, RangeHost as _, RangeId};
 use meridian_storage::{Reader, mvcc};
-use meridian_txn::Kv;
 use meridian_txn::api::KvError;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -266,7 +265,7 @@ async fn start_nodes(cluster: &Arc<Cluster>) -> Result<(), String> {
 
 async fn come_up(cluster: &Arc<Cluster>) -> Result<(), String> {
     let first = cluster.process(0).ok_or("the first node is gone")?;
-    let kv: Arc<Kv> = first.kv.clone();
+    let kv = first.kv.clone();
     for at in ["list/", "pair/", "register/"].into_iter().chain(cluster.plan.splits.iter().copied()) {
         kv.split_at(key(at)).await.map_err(|error| format!("splitting at {at}: {error}"))?;
     }
@@ -336,7 +335,7 @@ async fn compare_replicas(cluster: &Arc<Cluster>, range: RangeId) -> Result<(), 
 async fn final_rows(cluster: &Arc<Cluster>) -> Result<Vec<(meridian_storage::Key, bytes::Bytes)>, String> {
     let gateway = (cluster.plan.seed % cluster.plan.nodes as u64) as usize;
     let process = cluster.process(gateway).ok_or("the gateway of the last audit is down")?;
-    let kv: Arc<Kv> = process.kv.clone();
+    let kv = process.kv.clone();
     let everything = meridian_storage::Span::prefix(key(""));
     let mut last = String::new();
     for _ in 0..5 {

@@ -18,7 +18,7 @@ use meridian_storage::disk_reads::ReadSpeed;
 use meridian_storage::engine::Engine;
 use meridian_storage::log_writer::{LogWriter, LogWriterMode, SyncTime};
 use meridian_storage::memory::MemoryEngine;
-use meridian_txn::{Config, Foundation, Leaseholders, Node, System};
+use meridian_txn::{Config, Foundation, Kv, Leaseholders, System};
 
 use parking_lot::Mutex;
 
@@ -64,7 +64,7 @@ pub struct Process {
     /// Its replicas.
     pub store: Arc<Store>,
     /// The key-value store as it serves it.
-    pub kv: Arc<Node>,
+    pub kv: Arc<Kv>,
     /// Its disk.
     pub engine: Arc<MemoryEngine>,
     /// SQL as it serves it, in a run with SQL.
@@ -141,7 +141,7 @@ impl Process {
             entropy: entropy.fork("txn"),
             tasks: tasks.clone(),
         };
-        let kv = Node::start(&leaseholders, foundation, txn_config(plan));
+        let kv = Kv::start(&leaseholders, foundation, txn_config(plan));
         if plan.overrides.evict {
             kv.limit_timestamp_caches(TINY_TIMESTAMP_CACHES);
         }

@@ -338,7 +338,14 @@ impl LockTable {
 
     /// Takes the lock of a key that nobody holds or waits for, in one search: most rows of a long scan need no more. What was read under the lock is remembered
     /// if the lock lets nobody write the row. `false`: call [`LockTable::acquire`].
-    pub(crate) fn take_free(&mut self, key: &Key, attempt: AttemptId, strength: LockStrength, newest: Option<Newest>, is_writer: bool) -> bool {
+    pub(crate) fn take_free(
+        &mut self,
+        key: &Key,
+        attempt: AttemptId,
+        strength: LockStrength,
+        newest: Option<Newest>,
+        is_writer: bool,
+    ) -> bool {
         if self.entries.len() >= LOCKS_MAX {
             return false;
         }

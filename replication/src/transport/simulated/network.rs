@@ -13,8 +13,10 @@ use rand::Rng as _;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+#[cfg(test)]
+use super::super::Transport as _;
 use super::super::inbox::{Inbox, Pending, Stamp};
-use super::super::{LatencyMatrix, NOBODY, Service, TrafficClass, Transport as _, TransportError};
+use super::super::{LatencyMatrix, NOBODY, Service, TrafficClass, TransportError};
 use super::node::SimulatedTransport;
 use crate::api::NodeId;
 
@@ -252,6 +254,7 @@ impl SimulatedNetwork {
     }
 
     /// Starts node `node` at the address `sim:<node>`: [`Self::attach`] for tests that hand out ids themselves.
+    #[cfg(test)]
     pub(crate) fn add_node(&self, node: NodeId, region: &str, clock: Clock, tasks: TaskGroup) -> Arc<SimulatedTransport> {
         let transport = self.attach(&format!("sim:{node}"), region, clock, tasks);
         transport.assume_identity(node);
@@ -259,6 +262,7 @@ impl SimulatedNetwork {
     }
 
     /// Makes every node that has an id known to every other.
+    #[cfg(test)]
     pub(crate) fn connect_all(&self) {
         let state = self.shared.state.lock();
         let known: BTreeMap<NodeId, Arc<str>> = state.sites.iter().filter(|(_, s)| s.up).map(|(a, s)| (s.node, a.clone())).collect();

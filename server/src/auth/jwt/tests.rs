@@ -191,7 +191,7 @@ async fn keys_that_cannot_be_read_again_expire() {
     skip(key_set::VALIDITY_MAX / 2).await;
     assert!(!issuer.accepts(&token).await);
     let [age, failures] = metrics(Some(&issuer.verifier));
-    assert!(age.value >= 3600 && failures.value > 0, "{age:?} {failures:?}");
+    assert!(age.value >= 3600.0 && failures.value > 0.0, "{age:?} {failures:?}");
 
     issuer.publish(&[&signer]);
     issuer.verifier.forget_keys();

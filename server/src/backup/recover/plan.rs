@@ -6,7 +6,7 @@ use meridian_replication::store::CLOSED_LAG;
 use meridian_sql::catalog::backup::{counter_spans, metadata_spans, table_span};
 use meridian_sql::catalog::replication::state::catalog_version_key;
 use meridian_storage::{Key, Span, Version, mvcc};
-use meridian_txn::offline::{Replica, resolve_intents_with};
+use meridian_txn::offline::{Replica, resolve_intents};
 
 use super::survivor::Survivor;
 use crate::backup::time::Millis;
@@ -46,7 +46,7 @@ impl Plan {
         let mut complete = limit;
         for (span, best) in &candidates {
             let Some(survivor) = usable(*best) else { continue };
-            let decided = resolve_intents_with(&survivors[survivor].engine, span, limit, &replica_of)?;
+            let decided = resolve_intents(&survivors[survivor].engine, span, limit, &replica_of)?;
             if decided < complete {
                 (complete, cause) = (decided, (span.clone(), "no survivor knows the outcome of a transaction"));
             }

@@ -230,7 +230,7 @@ mod tests {
     use bytes::Bytes;
     use meridian_clock::{Clock, Entropy, SimulatedClock, TaskGroup};
     use meridian_storage::memory::MemoryEngine;
-    
+
     use meridian_txn::api::Expect;
     use meridian_txn::{Config, solo};
 

@@ -29,8 +29,6 @@ use crate::exec::monitor::{TableAccess, count_written};
 use crate::plan::node::RowChecks;
 use crate::types::Datum;
 
-/// Rows of a batch, until it is known that there are many.
-pub(crate) const BULK_ROWS: usize = thresholds::BULK_LOAD_ROWS.usual();
 /// Bytes of a batch in memory, about.
 const BATCH_BYTES: usize = 4 << 20;
 /// Bytes of entries that are laid in one request at most, and after which a batch that is laid goes out.

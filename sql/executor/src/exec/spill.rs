@@ -20,6 +20,7 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::types::Datum;
 
 /// A limit for a [`SpillArea`] whose caller knows no better one. Sessions take `temp_file_limit`.
+#[cfg(test)]
 pub(crate) const DEFAULT_SPILL_BYTES: u64 = 16 * 1024 * 1024 * 1024;
 
 /// Temporary files that all queries of this process have open, and may have: they count against its limit of open files.

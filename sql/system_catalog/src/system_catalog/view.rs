@@ -355,7 +355,13 @@ impl View {
     }
 
     /// The same over the tables of a query, and whether all of it is printed as PostgreSQL would.
-    pub(crate) fn print_in<T>(&self, scope: &Scope<'_>, pretty: bool, queries: &dyn Queries, with: impl FnOnce(&Printer<'_>) -> T) -> (T, bool) {
+    pub(crate) fn print_in<T>(
+        &self,
+        scope: &Scope<'_>,
+        pretty: bool,
+        queries: &dyn Queries,
+        with: impl FnOnce(&Printer<'_>) -> T,
+    ) -> (T, bool) {
         let relation = |name: &str| self.find(name).and_then(|oid| self.shown_name(oid)).unwrap_or_else(|| name.to_owned());
         let (scope, queries) = (Some(scope), Some(queries));
         let printer = Printer { scope, queries, ..Printer::new(&[], pretty, &relation) };

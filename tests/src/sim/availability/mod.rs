@@ -51,7 +51,7 @@ fn range_start(range: usize) -> Key {
 
 /// Creates the probed table, and waits until everything is placed.
 pub(super) async fn prepare(cluster: &Arc<Cluster>, scenario: &Scenario) -> Result<(), String> {
-    let kv: Arc<Kv> = cluster.process(0).ok_or("the first node is gone")?.kv.clone();
+    let kv = cluster.process(0).ok_or("the first node is gone")?.kv.clone();
     let (span, voters) = (table_span(), scenario.voters() as u32);
     let mut config = SpanConfig { end: span.end.to_vec(), voters, replicas: voters, ..SpanConfig::default() };
     if let Placement::Home(region) = scenario.placement {

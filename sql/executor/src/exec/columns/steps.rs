@@ -11,7 +11,12 @@ use crate::plan::expr::Expr;
 use crate::types::Datum;
 
 /// Evaluates over the selected rows, up to the first that fails. `None`: it is neither a call nor a cast, or one for which rows matter.
-pub(crate) fn stepwise<'b>(expr: &Expr, view: &mut View<'b>, selected: &[u32], cx: &mut EvalCx<'_>) -> Option<(Operand<'b>, Option<Failure>)> {
+pub(crate) fn stepwise<'b>(
+    expr: &Expr,
+    view: &mut View<'b>,
+    selected: &[u32],
+    cx: &mut EvalCx<'_>,
+) -> Option<(Operand<'b>, Option<Failure>)> {
     match expr {
         Expr::Call { function, args, .. } => {
             let is_plain = function.0.volatility != Volatility::Volatile && matches!(function.0.body, FunctionBody::Scalar(_));

@@ -168,7 +168,12 @@ pub(crate) async fn check_views(relation: &RelationDescriptor, checks: &RowCheck
 }
 
 /// `0A000` if `ON CONFLICT DO UPDATE` would move a row to another partition. The partition's number is the first column.
-pub(crate) fn must_stay_in_partition(relation: &RelationDescriptor, checks: &RowChecks, new: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
+pub(crate) fn must_stay_in_partition(
+    relation: &RelationDescriptor,
+    checks: &RowChecks,
+    new: &[Datum],
+    cx: &mut ExecContext<'_>,
+) -> Result<()> {
     if relation.partitioned.is_none() {
         return Ok(());
     }

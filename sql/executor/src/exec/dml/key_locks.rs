@@ -61,7 +61,12 @@ impl KeyLocks<'_> {
     }
 
     /// [`Self::take`] if no key and no row is busy. Otherwise it takes nothing.
-    pub(crate) async fn try_take(&self, mut keys: Vec<Bytes>, known: &mut UniqueKeys, cx: &mut ExecContext<'_>) -> Result<Option<StoredRows>> {
+    pub(crate) async fn try_take(
+        &self,
+        mut keys: Vec<Bytes>,
+        known: &mut UniqueKeys,
+        cx: &mut ExecContext<'_>,
+    ) -> Result<Option<StoredRows>> {
         keys.retain(|key| !known.contains_key(key));
         keys.sort_unstable();
         keys.dedup();

@@ -1,7 +1,5 @@
 //! Expressions and queries that the catalog stores as text: what DDL needs of the binder.
 
-use std::sync::Arc;
-
 use sqlparser::ast::{self, ObjectName, ObjectNamePart, Spanned, TableFactor};
 use sqlparser::tokenizer::Span;
 
@@ -22,9 +20,9 @@ use crate::plan::PlanContext;
 use crate::plan::collation::stored::resolve_scalar;
 use crate::plan::expr::Expr;
 use crate::plan::logical::{ColInfo, any, has_subquery};
+use crate::types::DataType;
 use crate::types::casts::{CastContext, CastMethod, ElementCast, find_cast};
 use crate::types::release::Release;
-use crate::types::{DataType, NO_TYPMOD};
 
 /// A column that a stored expression may name; the bound expression's `Column { ordinal }` is its place in the slice.
 pub type Named<'a> = (&'a str, DataType, i32);
@@ -485,6 +483,8 @@ pub fn columns_of(table: &TableDescriptor) -> Vec<Named<'_>> {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use super::*;
     use crate::catalog::snapshot::CatalogSnapshot;
     use crate::functions::SessionView;

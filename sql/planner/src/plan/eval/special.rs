@@ -56,7 +56,14 @@ fn fold<'d>(
 }
 
 /// `left op ANY/ALL (array)`
-pub(crate) fn any_all(left: &Expr, array: &Expr, function: &'static FunctionDef, all: bool, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum> {
+pub(crate) fn any_all(
+    left: &Expr,
+    array: &Expr,
+    function: &'static FunctionDef,
+    all: bool,
+    row: &[Datum],
+    cx: &mut EvalCx<'_>,
+) -> Result<Datum> {
     let left = eval(left, row, cx)?;
     let same_for_all = matches!(array, Expr::Const { .. } | Expr::Param { .. });
     match eval(array, row, cx)? {

@@ -100,7 +100,13 @@ pub fn print(plan: &Plan, options: &ExplainOptions, session: &SessionView, figur
 }
 
 /// What EXPLAIN answers: a row for each line of text, or one with the whole document.
-pub(crate) fn print_with(plan: &Plan, options: &ExplainOptions, session: &SessionView, figures: FigureSource<'_>, around: &Around) -> Vec<String> {
+pub(crate) fn print_with(
+    plan: &Plan,
+    options: &ExplainOptions,
+    session: &SessionView,
+    figures: FigureSource<'_>,
+    around: &Around,
+) -> Vec<String> {
     print_with_trips(plan, options, session, figures, around, None)
 }
 

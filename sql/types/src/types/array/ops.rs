@@ -236,24 +236,6 @@ impl Array {
         let Some((_, lower)) = self.dims.first() else { return Ok(self.clone()) };
         Ok(self.slice(&[(None, Some(lower + (length - n) - 1))]))
     }
-    /// An array of arrays: `ARRAY[a, b]` over array values, all of one shape.
-    #[cfg(test)]
-    pub(crate) fn nest(parts: &[&Array]) -> Result<Option<Array>> {
-        let Some(first) = parts.first() else { return Ok(None) };
-        if parts.iter().any(|p| p.dims != first.dims) {
-            return Err(subscript_error("multidimensional arrays must have array expressions with matching dimensions"));
-        }
-        if first.dims.is_empty() {
-            return Ok(Some(Array::empty(first.element)));
-        }
-        if first.dims.len() == MAX_DIMENSIONS {
-            return Err(super::too_many_dimensions(MAX_DIMENSIONS + 1));
-        }
-        let _claim = limits::reserve_array(parts.len().saturating_mul(first.elements.len()), 0)?;
-        let mut dims = vec![(parts.len() as i32, 1)];
-        dims.extend(&first.dims);
-        Ok(Some(Array { element: first.element, dims, elements: parts.iter().flat_map(|p| p.elements.iter().cloned()).collect() }))
-    }
 }
 
 /// `array_fill(value, lengths, lower bounds)`
