@@ -10,6 +10,7 @@
 //! secrets of connections, the time that a start took.
 
 pub mod active_clients;
+mod auto_traits;
 mod clock;
 pub mod controls;
 mod course;

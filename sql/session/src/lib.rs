@@ -5,6 +5,9 @@
 //!   manual         the page about SQL, made from the code
 //! ```
 
+// A proof of `Send` descends through nested futures and then through a syntax tree.
+#![recursion_limit = "256"]
+
 #[cfg(test)]
 #[path = "../../../storage/src/forms.rs"]
 mod forms;

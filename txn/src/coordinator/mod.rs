@@ -151,6 +151,11 @@ pub(crate) struct Gateway {
     pub range_groups: Mutex<range_groups::RangeGroups>,
 }
 
+meridian_clock::impl_auto_traits!(Send, Sync for Gateway {
+    router, clock, config, protection, counter, owners, lease, object_locks, count_queues, notifications, transaction_ids, waits,
+    unknown_commits, resolved, own_writes, range_groups,
+});
+
 impl Gateway {
     /// T3: waits until the clock has certainly passed `depends_on`.
     pub(crate) async fn wait_past(&self, depends_on: Timestamp) {
@@ -276,6 +281,14 @@ pub struct Txn {
     earlier_contention: std::time::Duration,
     touched: SmallVec<[RangeId; 8]>,
 }
+
+meridian_clock::impl_auto_traits!(Send, Sync for Txn {
+    gateway, options, started, attempt, restarts, accesses, continued_under_locks, read_under_locks, read_ts, open, held_snapshots,
+    buffer, buffer_charge, bulk, recording, unspilled, wrote_bulk, reads, snapshot_reads, overlaid, prefetched, private_spans,
+    new_storage, packed, contended, absent_at, far_delay, statement, snapshot_ended, background, lease_epoch, id, guesses, guessed,
+    probe, origin, only_reads, glances, pinned, insists, present, long_reads, locked, live, seen, hint, unbroken_locks, lock_log,
+    lock_requested, previous_holders, has_lock_closed_ahead, commit_floor, session_locks, state, stats, earlier_contention, touched,
+});
 
 impl Txn {
     pub(crate) fn begin(gateway: Arc<Gateway>, options: TxnOptions) -> Self {

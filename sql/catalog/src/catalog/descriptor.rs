@@ -287,6 +287,12 @@ pub struct RelationDescriptor {
     pub on_commit: OnCommit,
 }
 
+meridian_clock::impl_auto_traits!(Send, Sync for RelationDescriptor {
+    id, database, schema, name, owner, version, comment, kind, unlogged, lockable, of_type, options, ttl_expression, counter_regions,
+    key_ownership, materialized, partitioned, partition, column_order, within, grants, row_security, policies, triggers, set_on_delete,
+    key_options, check_options, statistics, parents, heirs, private_checks, locality, zone, replica_identity, xmin_tracking, on_commit,
+});
+
 impl Default for RelationDescriptor {
     /// An unnamed view without columns.
     fn default() -> Self {

@@ -75,6 +75,11 @@ pub struct CatalogSnapshot {
     pub stored: Stored,
 }
 
+meridian_clock::impl_auto_traits!(Send, Sync for CatalogSnapshot {
+    version, databases, schemas, relations, roles, types, type_names, routines, routine_groups, user_objects, comments, by_name,
+    index_owners, row_counts, column_statistics, details, forms, stored,
+});
+
 /// How a snapshot stands in the store: for those who follow it there, and for transactions that rely on it.
 #[derive(Clone, Debug, Default)]
 pub struct Stored {

@@ -49,6 +49,8 @@ pub struct Plan {
     pub guarantees: Option<Arc<Guarantees>>,
 }
 
+meridian_clock::impl_auto_traits!(Send, Sync for Plan { node, columns, rows, cost, guarantees });
+
 /// Properties of a node's rows, within one run of it. Columns are ordinals.
 #[derive(Debug)]
 pub struct Guarantees {

@@ -207,6 +207,12 @@ pub struct Database {
     pub(super) backups: OnceLock<std::sync::Weak<dyn super::Backups>>,
 }
 
+meridian_clock::impl_auto_traits!(Send, Sync for Database {
+    kv, catalog, system, plans, entropy, generators, service_levels, changes, spill, memory, counters, sessions, roster, door, witness,
+    admission, role_queues, copy_dir, jobs, started, pauses, forwarded_calls, fragment_rows, proxy_calls, connector,
+    replication_gauges, change_log_round, backups,
+});
+
 impl Database {
     /// A random generator with a stream of its own. A process id cannot name the stream, because later sessions reuse it.
     pub(super) fn new_generator(&self, purpose: &str) -> meridian_clock::Rng {

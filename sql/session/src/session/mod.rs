@@ -206,6 +206,12 @@ pub struct Session {
     replication: Option<Box<logical_replication::ReplicationConnection>>,
 }
 
+meridian_clock::impl_auto_traits!(Send for Session {
+    db, pid, database, env, txn, temporary, with_temporary, settings_at_begin, local_settings, statements, portals, closed_portals,
+    transaction_commands, cancel, deadlines, limits, open_changes, altered, database_spans, in_pipeline, is_monitoring, trace_parent,
+    deadlock_timeout, transactions, replication,
+});
+
 /// Cancels what a session is doing, from another connection.
 #[derive(Clone, Debug)]
 pub struct CancelHandle(CancelToken);

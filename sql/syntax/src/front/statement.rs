@@ -66,6 +66,8 @@ pub struct Parsed {
     pub variables: Option<Arc<Variables>>,
 }
 
+meridian_clock::impl_auto_traits!(Send, Sync for Parsed { statement, source, range, parameters, depth, notices, variables });
+
 impl Parsed {
     /// The statement's own text.
     pub fn text(&self) -> &str {
