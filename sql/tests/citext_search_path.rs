@@ -42,7 +42,7 @@ fn a_restored_definition_and_an_immutable_routine_ignore_case() {
         client.all("reset all").await;
         assert_eq!(client.run("select differs from v").await.unwrap(), [["f"]]);
         client.all("create function inlined(a ext.citext) returns bool immutable language sql as $$select a = 'A'$$").await;
-        client.all("create function called(a ext.citext) returns bool immutable language plpgsql as $$begin return a = 'A'; end$$").await;
+        client.run("create function called(a ext.citext) returns bool immutable language plpgsql as $$begin return a = 'A'; end$$").await.unwrap();
         assert_eq!(client.run("select inlined(a), called(a), a = 'A' from t").await.unwrap(), [["t", "t", "f"]]);
     });
 }
@@ -54,7 +54,7 @@ fn a_restore_loads_rows_whose_check_calls_a_routine() {
         let mut client = gateways.client(0).await;
         client.all(SCHEMA).await;
         client.all("create function inlined(a ext.citext) returns bool language sql as $$select a = 'A'$$").await;
-        client.all("create function called(a ext.citext) returns bool language plpgsql as $$begin return a = 'A'; end$$").await;
+        client.run("create function called(a ext.citext) returns bool language plpgsql as $$begin return a = 'A'; end$$").await.unwrap();
         client.all("create table u (a ext.citext check (inlined(a)), b ext.citext check (called(b)))").await;
         for insert in ["insert into public.u values ('a', 'A')", "insert into public.u values ('A', 'a')"] {
             client.all("set search_path = ''; set check_function_bodies = off").await;

@@ -21,7 +21,7 @@ use meridian_clock::{Rng, Timestamp};
 use meridian_replication::api::{NodeId, RangeAdmin as _, RangeDescriptor};
 use meridian_replication::transport::TrafficClass;
 use meridian_storage::mvcc;
-use meridian_txn::{Kv, coordinator, staged_at};
+use meridian_txn::{coordinator, staged_at};
 use rand::Rng as _;
 use rand::seq::IndexedRandom as _;
 use tokio::time::{Instant, sleep};

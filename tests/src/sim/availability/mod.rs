@@ -18,7 +18,7 @@ use meridian_replication::registry::cluster_key;
 use meridian_replication::span_config::{Constraint, Share, SpanConfig, span_config_key};
 use meridian_storage::{Key, Span};
 use meridian_txn::api::{Columns, Expect, Get, KvError, LockStrength, LockWait, Locking, TxnOptions};
-use meridian_txn::{Kv, System, Txn};
+use meridian_txn::{System, Txn};
 use rand::Rng as _;
 use rand::seq::SliceRandom as _;
 use tokio::time::{Instant, sleep, timeout};
