@@ -168,12 +168,14 @@ fn an_unfinished_upgrade_to_1b254b77_is_finished_at_once() -> Result<()> {
 fn an_older_binary_is_refused_and_its_node_holds_the_version_back_until_it_is_removed() -> Result<()> {
     let mut trio = Trio::unpack("1b53b990", "stopped")?;
     [vec![], vec![], speaking(9)].into_iter().try_for_each(|env| trio.add(env, &[]))?;
-    let said = trio.wait_not_ready(&["SQL needs version 10", "speaks up to version 9", "stop all nodes", "1b254b77", "--without "])?;
+    let said = trio.wait_not_ready(&["SQL needs version 10", "1b254b77", "--without "])?;
     let (_, status) = upgrade(&["status"])?;
     ensure!(status.starts_with("cluster version 9\n") && status.contains("has not started with the new binary"), "{status}");
     let url = format!("{}&connect_timeout=2", trio.servers[0].url());
     ensure!(!Command::new("psql").args(["-X", "-c", "SELECT 1", &url]).output()?.status.success(), "a node serves SQL at version 9");
-    wait_until("the warning", LIMIT, || trio.servers[0].log().contains("SQL needs version 10"))?;
+    for warning in ["SQL needs version 10", "speaks up to version 9", "stop all nodes"] {
+        wait_until(warning, LIMIT, || trio.servers[0].log().contains(warning))?;
+    }
     trio.stop(2)?;
     trio.servers.pop();
     trio.ensure_stores_are_at(9)?;
