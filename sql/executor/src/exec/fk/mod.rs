@@ -244,11 +244,6 @@ impl DeferredChecks {
     pub(crate) fn key_checks(&self) -> usize {
         self.checks.len()
     }
-    /// Forgets the checks, and keeps what SET CONSTRAINTS has said.
-    pub fn forget_checks(&mut self) {
-        self.checks = CheckLog::default();
-        self.triggers.forget_deferred();
-    }
     /// Forgets everything: the transaction is over.
     pub fn clear(&mut self) {
         *self = DeferredChecks::default();

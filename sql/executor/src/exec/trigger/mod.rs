@@ -121,10 +121,6 @@ impl TransactionTriggers {
     pub fn has_deferred_since(&self, earlier: &TransactionTriggers) -> bool {
         self.deferred.back().is_some_and(|last| !earlier.deferred.iter().any(|known| Arc::ptr_eq(known, last)))
     }
-
-    pub(crate) fn forget_deferred(&mut self) {
-        self.deferred.clear();
-    }
 }
 
 /// Whether `session_replication_role` is `replica` for this statement.
