@@ -7,6 +7,7 @@ if [ "$(cat "$CARGO_TARGET_DIR/checkout" 2>/dev/null)" != "$checkout" ]; then
 fi
 # Found by name, not by path: a changed CXX would have cargo build RocksDB again for every checkout.
 PATH="$checkout/scripts/bin:$PATH"
+export RUSTC_WRAPPER="${RUSTC_WRAPPER-$checkout/scripts/bin/rustc-wrapper}"
 unset checkout
 export PATH CXX=g++-unity
 if command -v mold >/dev/null 2>&1; then

@@ -60,7 +60,7 @@ fn describe(status: &UpgradeStatus) -> String {
         let left = status.rises_after_secs.saturating_sub(status.ready_secs);
         let _ = writeln!(
             text,
-            "rises to {next} in {left} s, or with `meridian upgrade finish`; until then every node can go back to its old binary"
+            "rises to {next} in {left} s, or with `meridian upgrade finish`; until then every node can go back to a binary of this version"
         );
     } else {
         let _ = writeln!(text, "does not rise to {next} yet:");
@@ -91,7 +91,7 @@ mod tests {
         let ready = describe(&UpgradeStatus { held_back: vec![], ready_secs: 600, ..status.clone() });
         assert!(
             ready.ends_with(
-                "rises to 7 in 3000 s, or with `meridian upgrade finish`; until then every node can go back to its old binary\n"
+                "rises to 7 in 3000 s, or with `meridian upgrade finish`; until then every node can go back to a binary of this version\n"
             ),
             "{ready}"
         );

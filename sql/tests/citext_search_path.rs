@@ -42,7 +42,10 @@ fn a_restored_definition_and_an_immutable_routine_ignore_case() {
         client.all("reset all").await;
         assert_eq!(client.run("select differs from v").await.unwrap(), [["f"]]);
         client.all("create function inlined(a ext.citext) returns bool immutable language sql as $$select a = 'A'$$").await;
-        client.run("create function called(a ext.citext) returns bool immutable language plpgsql as $$begin return a = 'A'; end$$").await.unwrap();
+        client
+            .run("create function called(a ext.citext) returns bool immutable language plpgsql as $$begin return a = 'A'; end$$")
+            .await
+            .unwrap();
         assert_eq!(client.run("select inlined(a), called(a), a = 'A' from t").await.unwrap(), [["t", "t", "f"]]);
     });
 }

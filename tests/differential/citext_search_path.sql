@@ -83,3 +83,7 @@ alter extension citext set schema ext;
 execute find;
 set search_path = public, ext;
 select pg_catalog.strpos(name, 'A'), strpos(name, 'A') from person order by name;
+
+-- A position without a field, and an empty separator.
+select n, ext.split_part('aXb'::ext.citext, 'x'::ext.citext, n), ext.split_part('ab'::ext.citext, ''::ext.citext, n) from generate_series(-1, 3) n order by n;
+select ext.replace('ab'::ext.citext, ''::ext.citext, '-'::ext.citext);

@@ -111,7 +111,7 @@ struct Case {
 
 fn case(control: Control, change: impl FnOnce(&mut Overrides)) -> Case {
     // No collection but where it is what counts.
-    let mut overrides = Overrides { controls: vec![control.into()], ttl: Some(0), ..Overrides::default() };
+    let mut overrides = Overrides { controls: vec![control], ttl: Some(0), ..Overrides::default() };
     change(&mut overrides);
     Case { control, overrides }
 }

@@ -69,7 +69,7 @@ fn notifications_arrive_once_and_in_order_or_end_their_listener() {
         let overrides = Overrides { scenarios: Some(vec!["notifications".into()]), faults: Some(faults), ..sql() };
         let is_missed = (2..=12).any(|seed| {
             let (whole, without) = std::thread::scope(|scope| {
-                let plan = Plan::with(seed, Overrides { controls: vec![control.into()], ..overrides.clone() });
+                let plan = Plan::with(seed, Overrides { controls: vec![control], ..overrides.clone() });
                 let without = scope.spawn(move || run(plan, false));
                 (run(Plan::with(seed, overrides.clone()), false), without.join().unwrap())
             });

@@ -83,7 +83,7 @@ impl SystemKv for System {
     async fn compare_and_set(&self, key: Key, expected: Option<Bytes>, new: Option<Bytes>) -> Result<bool, SystemError> {
         let mut txn = self.begin(false);
         for _ in 0..TRIES_MAX {
-            match swap(&mut *txn, &key, expected.as_ref(), new.as_ref()).await {
+            match swap(&mut txn, &key, expected.as_ref(), new.as_ref()).await {
                 Ok(same) => return Ok(same),
                 Err(KvError::Retry { .. } | KvError::Deadlock { .. }) => txn.restart(),
                 Err(error) => return Err(told(error)),

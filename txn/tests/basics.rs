@@ -73,29 +73,29 @@ async fn writes_are_seen_by_itself_then_by_others() {
         let (node, _) = store(&splits).await;
         let mut txn = begin(&node);
         for k in ["a", "b", "c", "d", "e"] {
-            put(&mut *txn, k, k).await;
+            put(&mut txn, k, k).await;
         }
         let before = begin(&node);
-        assert_eq!(all(&mut *txn, Direction::Forward, 2).await, ["a=a", "b=b", "c=c", "d=d", "e=e"]);
+        assert_eq!(all(&mut txn, Direction::Forward, 2).await, ["a=a", "b=b", "c=c", "d=d", "e=e"]);
         let at = txn.commit().await.unwrap();
         let mut after = begin(&node);
         assert!(after.read_timestamp() > at);
         for limit in [0, 1, 2, 3] {
-            assert_eq!(all(&mut *after, Direction::Forward, limit).await, ["a=a", "b=b", "c=c", "d=d", "e=e"]);
-            assert_eq!(all(&mut *after, Direction::Reverse, limit).await, ["e=e", "d=d", "c=c", "b=b", "a=a"]);
+            assert_eq!(all(&mut after, Direction::Forward, limit).await, ["a=a", "b=b", "c=c", "d=d", "e=e"]);
+            assert_eq!(all(&mut after, Direction::Reverse, limit).await, ["e=e", "d=d", "c=c", "b=b", "a=a"]);
         }
         // Own writes over stored rows, both ways, deletes included.
         after.delete(key("b")).unwrap();
-        put(&mut *after, "bb", "new").await;
-        put(&mut *after, "e", "E").await;
+        put(&mut after, "bb", "new").await;
+        put(&mut after, "e", "E").await;
         for limit in [0, 1, 2, 3] {
-            assert_eq!(all(&mut *after, Direction::Forward, limit).await, ["a=a", "bb=new", "c=c", "d=d", "e=E"]);
-            assert_eq!(all(&mut *after, Direction::Reverse, limit).await, ["e=E", "d=d", "c=c", "bb=new", "a=a"]);
+            assert_eq!(all(&mut after, Direction::Forward, limit).await, ["a=a", "bb=new", "c=c", "d=d", "e=E"]);
+            assert_eq!(all(&mut after, Direction::Reverse, limit).await, ["e=E", "d=d", "c=c", "bb=new", "a=a"]);
         }
         after.rollback().await;
         let mut old = before;
         // Begun before the commit, at a lower or equal timestamp: it sees all of it or nothing.
-        let seen = all(&mut *old, Direction::Forward, 0).await.len();
+        let seen = all(&mut old, Direction::Forward, 0).await.len();
         assert!(seen == 0 || (seen == 5 && old.read_timestamp() >= at));
     }
 }
@@ -105,18 +105,18 @@ async fn a_statement_does_not_see_its_own_writes_but_locking_reads_do() {
     let (node, _) = store(&[]).await;
     let mut txn = begin(&node);
     txn.put(key("a"), bytes("1"), Expect::AsRead).unwrap();
-    assert_eq!(read(&mut *txn, "a").await.unwrap(), None);
-    assert_eq!(get(&mut *txn, "a", UPDATE).await.unwrap().as_deref(), Some("1"));
+    assert_eq!(read(&mut txn, "a").await.unwrap(), None);
+    assert_eq!(get(&mut txn, "a", UPDATE).await.unwrap().as_deref(), Some("1"));
     txn.begin_statement();
-    assert_eq!(read(&mut *txn, "a").await.unwrap().as_deref(), Some("1"));
+    assert_eq!(read(&mut txn, "a").await.unwrap().as_deref(), Some("1"));
     let mark = txn.savepoint();
-    put(&mut *txn, "a", "2").await;
-    put(&mut *txn, "b", "2").await;
+    put(&mut txn, "a", "2").await;
+    put(&mut txn, "b", "2").await;
     txn.rollback_to(mark).unwrap();
     txn.begin_statement();
     txn.commit().await.unwrap();
     let mut txn = begin(&node);
-    assert_eq!(all(&mut *txn, Direction::Forward, 0).await, ["a=1"]);
+    assert_eq!(all(&mut txn, Direction::Forward, 0).await, ["a=1"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -128,12 +128,12 @@ async fn inserts_meet_existing_rows() {
         let mut second = begin(&node);
         second.put(key("k"), bytes("2"), Expect::Absent).unwrap();
         if let Some(other) = other {
-            put(&mut *second, other, "2").await;
+            put(&mut second, other, "2").await;
         }
         first.commit().await.unwrap();
         assert!(matches!(second.commit().await, Err(KvError::KeyExists { key: k }) if k == key("k")));
         let mut txn = begin(&node);
-        assert_eq!(all(&mut *txn, Direction::Forward, 0).await, ["k=1"]);
+        assert_eq!(all(&mut txn, Direction::Forward, 0).await, ["k=1"]);
         txn.delete(key("k")).unwrap();
         txn.commit().await.unwrap();
     }
@@ -143,16 +143,16 @@ async fn inserts_meet_existing_rows() {
 async fn a_lock_waits_and_reads_the_newest_version() {
     let (node, _) = store(&["m"]).await;
     let mut first = begin(&node);
-    put(&mut *first, "a", "1").await;
-    put(&mut *first, "z", "1").await;
+    put(&mut first, "a", "1").await;
+    put(&mut first, "z", "1").await;
     first.commit().await.unwrap();
     let mut one = begin(&node);
-    assert_eq!(get(&mut *one, "a", UPDATE).await.unwrap().as_deref(), Some("1"));
+    assert_eq!(get(&mut one, "a", UPDATE).await.unwrap().as_deref(), Some("1"));
     let mut two = begin(&node);
-    assert_eq!(read(&mut *two, "z").await.unwrap().as_deref(), Some("1"));
+    assert_eq!(read(&mut two, "z").await.unwrap().as_deref(), Some("1"));
     let waits = tokio::spawn(async move {
-        let seen = get(&mut *two, "a", UPDATE).await.unwrap();
-        put(&mut *two, "a", "3").await;
+        let seen = get(&mut two, "a", UPDATE).await.unwrap();
+        put(&mut two, "a", "3").await;
         two.commit().await.unwrap();
         seen
     });
@@ -160,13 +160,13 @@ async fn a_lock_waits_and_reads_the_newest_version() {
     assert!(!waits.is_finished());
     let mut three = begin(&node);
     let nowait = Some(Locking { strength: LockStrength::Share, wait: LockWait::NoWait });
-    assert!(matches!(get(&mut *three, "a", nowait).await, Err(KvError::LockNotAvailable { .. })));
+    assert!(matches!(get(&mut three, "a", nowait).await, Err(KvError::LockNotAvailable { .. })));
     let brief = Some(Locking { strength: LockStrength::Share, wait: LockWait::Block(Some(Duration::from_millis(30))) });
-    assert!(matches!(get(&mut *three, "a", brief).await, Err(KvError::LockTimeout { .. })));
+    assert!(matches!(get(&mut three, "a", brief).await, Err(KvError::LockTimeout { .. })));
     // A plain read does not wait for a lock.
-    assert_eq!(read(&mut *three, "a").await.unwrap().as_deref(), Some("1"));
-    put(&mut *one, "a", "2").await;
-    put(&mut *one, "y", "2").await;
+    assert_eq!(read(&mut three, "a").await.unwrap().as_deref(), Some("1"));
+    put(&mut one, "a", "2").await;
+    put(&mut one, "y", "2").await;
     one.commit().await.unwrap();
     assert_eq!(waits.await.unwrap().as_deref(), Some("2"));
 }
@@ -176,14 +176,14 @@ async fn write_skew_and_phantoms_are_refused() {
     for splits in [vec![], vec!["b"]] {
         let (node, _) = store(&splits).await;
         let (mut one, mut two) = (begin(&node), begin(&node));
-        assert_eq!(read(&mut *one, "a").await.unwrap(), None);
-        assert!(all(&mut *two, Direction::Forward, 0).await.is_empty());
-        put(&mut *one, "b", "1").await;
-        put(&mut *two, "a", "2").await;
+        assert_eq!(read(&mut one, "a").await.unwrap(), None);
+        assert!(all(&mut two, Direction::Forward, 0).await.is_empty());
+        put(&mut one, "b", "1").await;
+        put(&mut two, "a", "2").await;
         let (first, second) = (one.commit().await, two.commit().await);
         assert!(first.is_ok() != second.is_ok(), "{first:?} {second:?}");
         let mut txn = begin(&node);
-        assert_eq!(all(&mut *txn, Direction::Forward, 0).await.len(), 1);
+        assert_eq!(all(&mut txn, Direction::Forward, 0).await.len(), 1);
     }
 }
 
@@ -193,14 +193,14 @@ async fn a_transaction_that_locks_its_plain_reads_is_retried_to_end_a_deadlock()
     let (mut old, mut young) = (begin(&node), begin(&node));
     old.restart();
     old.restart();
-    read(&mut *old, "a").await.unwrap();
-    get(&mut *young, "b", UPDATE).await.unwrap();
+    read(&mut old, "a").await.unwrap();
+    get(&mut young, "b", UPDATE).await.unwrap();
     let reader = tokio::spawn(async move {
-        let outcome = read(&mut *old, "b").await;
+        let outcome = read(&mut old, "b").await;
         old.rollback().await;
         outcome
     });
-    assert_eq!(get(&mut *young, "a", UPDATE).await.unwrap(), None);
+    assert_eq!(get(&mut young, "a", UPDATE).await.unwrap(), None);
     assert!(matches!(reader.await.unwrap(), Err(KvError::Retry { .. })));
 }
 
@@ -209,14 +209,14 @@ async fn a_deadlock_is_found_within_a_second_and_the_youngest_dies() {
     let (node, _) = store(&["b"]).await;
     let started = tokio::time::Instant::now();
     let (mut old, mut young) = (begin(&node), begin(&node));
-    get(&mut *old, "a", UPDATE).await.unwrap();
-    get(&mut *young, "b", UPDATE).await.unwrap();
+    get(&mut old, "a", UPDATE).await.unwrap();
+    get(&mut young, "b", UPDATE).await.unwrap();
     let other = tokio::spawn(async move {
-        let outcome = get(&mut *young, "a", UPDATE).await;
+        let outcome = get(&mut young, "a", UPDATE).await;
         young.rollback().await;
         outcome
     });
-    assert_eq!(get(&mut *old, "b", UPDATE).await.unwrap(), None);
+    assert_eq!(get(&mut old, "b", UPDATE).await.unwrap(), None);
     assert!(matches!(other.await.unwrap(), Err(KvError::Deadlock { .. })));
     assert!(started.elapsed() < Duration::from_secs(1), "{:?}", started.elapsed());
     old.rollback().await;
@@ -227,10 +227,10 @@ async fn a_deadlock_is_found_within_a_second_and_the_youngest_dies() {
 async fn a_dropped_transaction_frees_its_locks() {
     let (node, _) = store(&[]).await;
     let mut txn = begin(&node);
-    get(&mut *txn, "a", UPDATE).await.unwrap();
+    get(&mut txn, "a", UPDATE).await.unwrap();
     drop(txn);
     let mut next = begin(&node);
-    get(&mut *next, "a", Some(Locking { strength: LockStrength::Update, wait: LockWait::NoWait })).await.unwrap();
+    get(&mut next, "a", Some(Locking { strength: LockStrength::Update, wait: LockWait::NoWait })).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -242,21 +242,21 @@ async fn weaker_levels_do_what_postgresql_does() {
         txn
     };
     let (mut repeatable, mut committed) = (level(Isolation::RepeatableRead), level(Isolation::ReadCommitted));
-    assert_eq!(read(&mut *repeatable, "a").await.unwrap(), None);
-    assert_eq!(read(&mut *committed, "a").await.unwrap(), None);
+    assert_eq!(read(&mut repeatable, "a").await.unwrap(), None);
+    assert_eq!(read(&mut committed, "a").await.unwrap(), None);
     let mut writer = begin(&node);
-    put(&mut *writer, "a", "1").await;
+    put(&mut writer, "a", "1").await;
     writer.commit().await.unwrap();
     tokio::time::sleep(Duration::from_millis(1)).await;
     repeatable.begin_statement();
     committed.begin_statement();
-    assert_eq!(read(&mut *repeatable, "a").await.unwrap(), None);
-    assert_eq!(read(&mut *committed, "a").await.unwrap().as_deref(), Some("1"));
-    assert_eq!(get(&mut *committed, "a", UPDATE).await.unwrap().as_deref(), Some("1"));
-    put(&mut *committed, "a", "2").await;
-    put(&mut *committed, "z", "2").await;
+    assert_eq!(read(&mut repeatable, "a").await.unwrap(), None);
+    assert_eq!(read(&mut committed, "a").await.unwrap().as_deref(), Some("1"));
+    assert_eq!(get(&mut committed, "a", UPDATE).await.unwrap().as_deref(), Some("1"));
+    put(&mut committed, "a", "2").await;
+    put(&mut committed, "z", "2").await;
     committed.commit().await.unwrap();
-    assert!(matches!(get(&mut *repeatable, "a", UPDATE).await, Err(KvError::Retry { .. })));
+    assert!(matches!(get(&mut repeatable, "a", UPDATE).await, Err(KvError::Retry { .. })));
 }
 
 #[tokio::test(start_paused = true)]
@@ -264,7 +264,7 @@ async fn skip_locked_leaves_rows_out() {
     let (node, _) = store(&[]).await;
     let mut txn = begin(&node);
     for k in ["a", "b", "c"] {
-        put(&mut *txn, k, k).await;
+        put(&mut txn, k, k).await;
     }
     txn.commit().await.unwrap();
     let scan = |limit_rows| Scan {
@@ -279,8 +279,8 @@ async fn skip_locked_leaves_rows_out() {
     let (mut one, mut two) = (begin(&node), begin(&node));
     assert_eq!(one.scan(scan(1)).await.unwrap().rows[0].0, key("a"));
     assert_eq!(two.scan(scan(1)).await.unwrap().rows[0].0, key("b"));
-    put(&mut *one, "a", "1").await;
-    put(&mut *two, "b", "2").await;
+    put(&mut one, "a", "1").await;
+    put(&mut two, "b", "2").await;
     one.commit().await.unwrap();
     two.commit().await.unwrap();
 }
@@ -289,14 +289,14 @@ async fn skip_locked_leaves_rows_out() {
 async fn the_past_is_still_there() {
     let (node, _) = store(&[]).await;
     let mut txn = begin(&node);
-    put(&mut *txn, "a", "1").await;
+    put(&mut txn, "a", "1").await;
     let at = txn.commit().await.unwrap();
     tokio::time::sleep(Duration::from_millis(5)).await;
     let mut txn = begin(&node);
-    put(&mut *txn, "a", "2").await;
+    put(&mut txn, "a", "2").await;
     txn.commit().await.unwrap();
     let mut past = node.begin(TxnOptions { as_of: Some(at), ..Default::default() });
-    assert_eq!(read(&mut *past, "a").await.unwrap().as_deref(), Some("1"));
+    assert_eq!(read(&mut past, "a").await.unwrap().as_deref(), Some("1"));
     assert!(matches!(past.put(key("a"), bytes("x"), Expect::AsRead), Err(KvError::ReadOnly)));
 }
 
@@ -310,7 +310,7 @@ async fn a_big_transaction_commits_by_its_record_and_is_seen_whole() {
         txn.put(key(&format!("r{i:07}")), Bytes::from(vec![b'x'; 200]), Expect::Absent).unwrap();
     }
     let commit = tokio::spawn(async move { txn.commit().await });
-    let rows = |mut txn: Box<Txn>| async move { all(&mut *txn, Direction::Forward, 0).await.len() };
+    let rows = |mut txn: Box<Txn>| async move { all(&mut txn, Direction::Forward, 0).await.len() };
     while !commit.is_finished() {
         tokio::time::sleep(Duration::from_millis(20)).await;
         let seen = rows(begin(&node)).await;
@@ -333,7 +333,7 @@ async fn old_versions_go_and_reads_below_the_horizon_are_refused() {
     let (mut first, mut open) = (None, None);
     for i in 0..5 {
         let mut txn = begin(&node);
-        put(&mut *txn, "a", &i.to_string()).await;
+        put(&mut txn, "a", &i.to_string()).await;
         first = first.or(Some(txn.commit().await.unwrap()));
         open = open.or(Some(begin(&node)));
         tokio::time::sleep(Duration::from_millis(10)).await;
@@ -349,13 +349,13 @@ async fn old_versions_go_and_reads_below_the_horizon_are_refused() {
     tokio::time::sleep(Duration::from_secs(120)).await;
     assert_eq!(versions(), 5, "an open transaction reads them");
     let mut past = node.begin(TxnOptions { as_of: first, ..Default::default() });
-    assert!(matches!(read(&mut *past, "a").await, Err(KvError::TimestampOutOfRange(_))), "it does not");
+    assert!(matches!(read(&mut past, "a").await, Err(KvError::TimestampOutOfRange(_))), "it does not");
     drop(past);
     let mut open = open.unwrap();
-    assert_eq!(read(&mut *open, "a").await.unwrap().as_deref(), Some("0"));
+    assert_eq!(read(&mut open, "a").await.unwrap().as_deref(), Some("0"));
     open.commit().await.unwrap();
     tokio::time::sleep(Duration::from_secs(30)).await;
     assert_eq!(versions(), 1);
     let mut now = begin(&node);
-    assert_eq!(read(&mut *now, "a").await.unwrap().as_deref(), Some("4"));
+    assert_eq!(read(&mut now, "a").await.unwrap().as_deref(), Some("4"));
 }

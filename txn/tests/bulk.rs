@@ -50,7 +50,7 @@ impl Store {
     }
 
     async fn count(&self) -> usize {
-        count(&mut *self.begin()).await
+        count(&mut self.begin()).await
     }
 
     fn intents(&self) -> usize {
@@ -101,13 +101,13 @@ async fn a_load_is_seen_whole_or_not_at_all() {
     for splits in [vec![], vec![100, 200]] {
         let store = Store::new(&splits).await;
         let mut txn = store.begin();
-        load(&mut *txn).await;
+        load(&mut txn).await;
         assert_eq!(store.intents(), ROWS);
         // A reader below pushes the load and goes on; it sees nothing, then or later.
         let mut before = store.begin();
-        assert_eq!(count(&mut *before).await, 0);
+        assert_eq!(count(&mut before).await, 0);
         let at = txn.commit().await.unwrap();
-        assert_eq!(count(&mut *before).await, 0);
+        assert_eq!(count(&mut before).await, 0);
         assert!(before.read_timestamp() < at, "the reader closed its past (T2)");
         assert_eq!(store.count().await, ROWS);
         store.quiet().await;
@@ -121,21 +121,21 @@ async fn an_abandoned_load_leaves_nothing() {
         for how in 0..3 {
             let store = Store::new(&splits).await;
             let mut txn = store.begin();
-            load(&mut *txn).await;
+            load(&mut txn).await;
             match how {
                 0 => txn.rollback().await,
                 1 => drop(txn),
                 _ => {
                     txn.restart();
                     txn.begin_statement();
-                    load(&mut *txn).await;
+                    load(&mut txn).await;
                     txn.rollback().await;
                 }
             }
             assert_eq!(store.count().await, 0);
             store.quiet().await;
             let mut again = store.begin();
-            load(&mut *again).await;
+            load(&mut again).await;
             again.commit().await.unwrap();
             assert_eq!(store.count().await, ROWS);
         }
@@ -172,9 +172,9 @@ async fn a_key_that_exists_is_named() {
 async fn what_is_kept_can_be_read_changed_and_deleted() {
     let store = Store::new(&[100]).await;
     let mut txn = store.begin();
-    load(&mut *txn).await;
+    load(&mut txn).await;
     txn.begin_statement();
-    assert_eq!(count(&mut *txn).await, ROWS);
+    assert_eq!(count(&mut txn).await, ROWS);
     let lock = Some(Locking { strength: LockStrength::Update, wait: LockWait::Block(None) });
     let got =
         txn.get(vec![Get { key: key(5), columns: Columns::All, lock }, Get { key: key(6), columns: Columns::All, lock }]).await.unwrap();
@@ -186,14 +186,14 @@ async fn what_is_kept_can_be_read_changed_and_deleted() {
     txn.delete(key(7)).unwrap();
     txn.rollback_to(mark).unwrap();
     txn.begin_statement();
-    assert_eq!(count(&mut *txn).await, ROWS - 1);
+    assert_eq!(count(&mut txn).await, ROWS - 1);
     txn.commit().await.unwrap();
     store.quiet().await;
     let mut after = store.begin();
     let gets = [5, 6, 7].map(|n| Get { key: key(n), columns: Columns::All, lock: None }).to_vec();
     let expected = [Some("changed"), None, Some("value 7")].map(|v| Got::Value(v.map(|v: &'static str| Bytes::from_static(v.as_bytes()))));
     assert_eq!(after.get(gets).await.unwrap(), expected);
-    assert_eq!(count(&mut *after).await, ROWS - 1);
+    assert_eq!(count(&mut after).await, ROWS - 1);
 }
 
 #[tokio::test(start_paused = true)]
@@ -260,7 +260,7 @@ async fn a_circle_of_a_load_and_a_row_ends_with_one_of_them() {
 async fn a_savepoint_after_a_load_is_like_any_other() {
     let store = Store::new(&[]).await;
     let mut txn = store.begin();
-    load(&mut *txn).await;
+    load(&mut txn).await;
     txn.begin_statement();
     let mark = txn.savepoint();
     txn.put(key(ROWS), Bytes::from_static(b"undone"), Expect::Absent).unwrap();
@@ -277,7 +277,7 @@ async fn a_savepoint_after_a_load_is_like_any_other() {
     assert!(txn.scan(nowhere).await.is_err());
     txn.rollback_to(mark).unwrap();
     txn.begin_statement();
-    assert_eq!(count(&mut *txn).await, ROWS);
+    assert_eq!(count(&mut txn).await, ROWS);
     txn.commit().await.unwrap();
     assert_eq!(store.count().await, ROWS);
     store.quiet().await;
@@ -365,7 +365,7 @@ async fn who_can_reach_the_record_settles_the_intent() {
             txn
         };
         let mut txn = begin(0);
-        load(&mut *txn).await;
+        load(&mut txn).await;
         host.set_cut(Some((NodeId(1), NodeId(2))));
         let mut expected = 0;
         match end {
@@ -378,11 +378,11 @@ async fn who_can_reach_the_record_settles_the_intent() {
             _ => txn.rollback().await,
         }
         let begun = tokio::time::Instant::now();
-        assert_eq!(count(&mut *begin(2)).await, expected, "{end}");
+        assert_eq!(count(&mut begin(2)).await, expected, "{end}");
         assert!(begun.elapsed() < std::time::Duration::from_secs(5), "{end}: {:?}", begun.elapsed());
         // Who comes next does not wait again, unless it has to push further.
         let begun = tokio::time::Instant::now();
-        assert_eq!(count(&mut *begin(2)).await, expected, "{end}");
+        assert_eq!(count(&mut begin(2)).await, expected, "{end}");
         assert!(end == "open" || begun.elapsed() < std::time::Duration::from_millis(500), "{end}: {:?}", begun.elapsed());
         host.set_cut(None);
     }

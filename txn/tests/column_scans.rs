@@ -98,7 +98,7 @@ async fn a_scan_without_the_cache_gets_blocks() {
     let (node, _host) = start(vec![CacheKind::Columns]).await;
     let mut txn = node.begin(TxnOptions::default());
     txn.begin_statement();
-    assert_old_rows_come_in_blocks(&mut *txn).await;
+    assert_old_rows_come_in_blocks(&mut txn).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -106,10 +106,10 @@ async fn a_scan_below_newer_versions_gets_blocks_of_its_snapshot() {
     let (node, _host) = start(Vec::new()).await;
     let mut txn = node.begin(TxnOptions::default());
     txn.begin_statement();
-    assert_old_rows_come_in_blocks(&mut *txn).await;
+    assert_old_rows_come_in_blocks(&mut txn).await;
     write_all(&node, "new").await;
-    assert_old_rows_come_in_blocks(&mut *txn).await;
-    assert_old_rows_come_in_blocks(&mut *txn).await;
+    assert_old_rows_come_in_blocks(&mut txn).await;
+    assert_old_rows_come_in_blocks(&mut txn).await;
 }
 
 #[tokio::test]

@@ -118,7 +118,7 @@ async fn an_index_filled_beside_writers_is_that_of_its_rows() {
         let mut reader = begin(&node);
         let since = reader.read_timestamp();
         let mut entries: Vec<(Key, Bytes)> =
-            all(&mut *reader, b'r').await.into_iter().map(|(key, value)| (entry(value[0], key[2]), Bytes::new())).collect();
+            all(&mut reader, b'r').await.into_iter().map(|(key, value)| (entry(value[0], key[2]), Bytes::new())).collect();
         entries.sort();
         for portion in entries.chunks(9) {
             tokio::time::sleep(Duration::from_millis(rng.random_range(0..15))).await;
@@ -130,8 +130,8 @@ async fn an_index_filled_beside_writers_is_that_of_its_rows() {
         }
         assert!(changes.load(Ordering::Relaxed) > 100);
         let mut after = begin(&node);
-        let rows: BTreeMap<Key, ()> = all(&mut *after, b'r').await.into_iter().map(|(key, value)| (entry(value[0], key[2]), ())).collect();
-        let found: BTreeMap<Key, ()> = all(&mut *after, b'x').await.into_iter().map(|(key, _)| (key, ())).collect();
+        let rows: BTreeMap<Key, ()> = all(&mut after, b'r').await.into_iter().map(|(key, value)| (entry(value[0], key[2]), ())).collect();
+        let found: BTreeMap<Key, ()> = all(&mut after, b'x').await.into_iter().map(|(key, _)| (key, ())).collect();
         assert_eq!(found, rows, "seed {seed}");
     }
 }
@@ -158,7 +158,7 @@ async fn entries_whose_keys_were_touched_are_left_out_and_named() {
         _ => solo::Fault::None,
     })));
     assert_eq!(node.fill(since, &entries).await.unwrap(), [3, 4, 5]);
-    let found = all(&mut *begin(&node), b'u').await;
+    let found = all(&mut begin(&node), b'u').await;
     let expected = [(0, "one"), (1, "one"), (2, "one"), (3, "other"), (4, "other"), (6, "one")];
     assert_eq!(found, expected.map(|(n, value)| (key(n), Bytes::from_static(value.as_bytes()))));
 }

@@ -300,7 +300,7 @@ async fn client_txn(kv: &Arc<Kv>, id: u32, origin: Instant, rng: &mut Rng, log: 
     let mut txn = kv.begin(TxnOptions::default());
     let start = origin.elapsed();
     for _ in 0..200 {
-        match attempt(&mut *txn, &steps, id, &pauses).await {
+        match attempt(&mut txn, &steps, id, &pauses).await {
             Ok(mut done) => {
                 (done.start, done.end) = (start, Some(origin.elapsed()));
                 log.lock()[slot] = done;

@@ -40,7 +40,7 @@ async fn read(txn: &mut Txn) -> Vec<(Key, Bytes)> {
 }
 
 async fn owner_records(store: &Store) -> Vec<(Key, Bytes)> {
-    scan(&mut *store.begin(0), Span::prefix(vec![CLUSTER_PREFIX, b'o']), Direction::Forward, 0, None).await.unwrap()
+    scan(&mut store.begin(0), Span::prefix(vec![CLUSTER_PREFIX, b'o']), Direction::Forward, 0, None).await.unwrap()
 }
 
 /// `holds` must be true with the mechanism, and false without it.
@@ -57,11 +57,11 @@ async fn a_load_lays_no_intent_and_survives_repeated_requests() {
         store.nodes[0].split_at(rows(3..4).remove(0).0).await.unwrap();
         store.host.set_network(NetworkFaults { answer_lost: 100, twice: 300, ..Default::default() });
         let mut txn = store.begin(2);
-        load(&mut *txn, [0..5, 5..9]).await.unwrap();
+        load(&mut txn, [0..5, 5..9]).await.unwrap();
         assert_eq!((store.intents(), owner_records(&store).await.len()), (0, 1));
         txn.commit().await.unwrap();
         sleep(Duration::from_secs(30)).await;
-        assert_eq!((read(&mut *store.begin(0)).await, owner_records(&store).await), (rows(0..9), Vec::new()));
+        assert_eq!((read(&mut store.begin(0)).await, owner_records(&store).await), (rows(0..9), Vec::new()));
     }
 }
 
@@ -72,7 +72,7 @@ async fn the_archive_gets_rows_that_arrive_after_it_has_passed() {
         sleep(Duration::from_secs(1)).await;
         let (node, archived) = (&store.nodes[0], store.nodes[0].now());
         node.export(&Export::new(storage(), archived, Selection::Rows)).await.unwrap();
-        load(&mut *txn, [0..5, 5..9]).await.unwrap();
+        load(&mut txn, [0..5, 5..9]).await.unwrap();
         let changes = Export::new(storage(), txn.commit().await.unwrap(), Selection::Changes(archived));
         mvcc::unpack_versions(node.export(&changes).await.unwrap().versions).unwrap().len() == 9
     })
@@ -83,12 +83,12 @@ async fn the_archive_gets_rows_that_arrive_after_it_has_passed() {
 async fn only_later_statements_read_a_load() {
     assert_needs(Control::IngestedReads, async |store| {
         let mut txn = store.begin(2);
-        crate::spill::get(&mut *txn, 0, None).await.unwrap();
-        load(&mut *txn, [0..5, 5..9]).await.unwrap();
-        assert_eq!(read(&mut *txn).await, []);
+        crate::spill::get(&mut txn, 0, None).await.unwrap();
+        load(&mut txn, [0..5, 5..9]).await.unwrap();
+        assert_eq!(read(&mut txn).await, []);
         txn.delete(rows(0..1).remove(0).0).unwrap();
         txn.begin_statement();
-        read(&mut *txn).await == rows(1..9) && txn.commit().await.is_ok() && read(&mut *store.begin(0)).await == rows(1..9)
+        read(&mut txn).await == rows(1..9) && txn.commit().await.is_ok() && read(&mut store.begin(0)).await == rows(1..9)
     })
     .await;
 }
@@ -97,7 +97,7 @@ async fn only_later_statements_read_a_load() {
 async fn a_key_of_two_batches_fails_the_load_and_the_commit() {
     assert_needs(Control::IngestedDuplicates, async |store| {
         let mut txn = store.begin(2);
-        load(&mut *txn, [0..5, 4..9]).await == Err(KvError::KeyExists { key: rows(4..5).remove(0).0 }) && txn.commit().await.is_err()
+        load(&mut txn, [0..5, 4..9]).await == Err(KvError::KeyExists { key: rows(4..5).remove(0).0 }) && txn.commit().await.is_err()
     })
     .await;
 }
@@ -106,7 +106,7 @@ async fn a_key_of_two_batches_fails_the_load_and_the_commit() {
 async fn a_load_does_not_commit_once_cleanup_has_its_record() {
     assert_needs(Control::StorageOwner, async |store| {
         let mut txn = store.begin(2);
-        load(&mut *txn, [0..5, 5..9]).await.unwrap();
+        load(&mut txn, [0..5, 5..9]).await.unwrap();
         let ((record, _), mut cleanup) = (owner_records(&store).await.remove(0), store.begin(0));
         cleanup.delete(record).unwrap();
         cleanup.commit().await.unwrap();
@@ -122,7 +122,7 @@ async fn cleanup_waits_for_the_transaction_and_then_leaves_nothing() {
         let is_stored = || mvcc::get(&*store.engine, &rows(0..1)[0].0, Timestamp::MAX).unwrap().is_some();
         let mut txn = store.begin(2);
         let savepoint = txn.savepoint();
-        load(&mut *txn, [0..5, 5..9]).await.unwrap();
+        load(&mut txn, [0..5, 5..9]).await.unwrap();
         sleep(Duration::from_secs(60)).await;
         assert!(is_stored());
         if is_savepoint {
@@ -158,7 +158,7 @@ async fn ranges_added(commits: [u8; 4]) -> usize {
     }
     txn.finish_ingest(&PREFIX).await.unwrap();
     txn.commit().await.unwrap();
-    assert_eq!(read(&mut *store.begin(0)).await, rows(0..9));
+    assert_eq!(read(&mut store.begin(0)).await, rows(0..9));
     store.host.ranges().len() - before
 }
 

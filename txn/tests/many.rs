@@ -48,7 +48,7 @@ async fn get(txn: &mut Txn, k: &str) -> Option<String> {
 async fn write(node: &Kv, pairs: &[(&str, &str)]) {
     let mut txn = begin(node);
     for (k, v) in pairs {
-        put(&mut *txn, k, v).await;
+        put(&mut txn, k, v).await;
     }
     txn.commit().await.unwrap();
 }
@@ -103,7 +103,7 @@ async fn many_scans_give_what_each_of_them_gives() {
         for own_writes in [false, true] {
             let mut txn = begin(&node);
             if own_writes {
-                put(&mut *txn, "1005", "own").await;
+                put(&mut txn, "1005", "own").await;
                 txn.delete(key("455")).unwrap();
                 txn.begin_statement();
             }
@@ -137,8 +137,8 @@ async fn what_many_scans_read_is_validated() {
             // A new row in a span that was read, or beyond.
             write(&node, &[(&format!("{touched}x"), "new")]).await;
             // Somebody reads later what is about to be written, so the commit cannot stay at its snapshot.
-            assert_eq!(get(&mut *begin(&node), "result").await, None);
-            put(&mut *txn, "result", "computed").await;
+            assert_eq!(get(&mut begin(&node), "result").await, None);
+            put(&mut txn, "result", "computed").await;
             let outcome = txn.commit().await;
             assert_eq!(outcome.is_err(), touched == "105", "{outcome:?} after a write of {touched}x, parts: {parts}");
         }
@@ -160,7 +160,7 @@ async fn parts_cover_a_span_and_are_read_together() {
     assert_eq!(counts.iter().sum::<u64>(), 900);
     assert!(counts.iter().all(|n| *n > 300), "the parts are uneven: {counts:?}");
     // Own writes have to be laid over, so there is one scan.
-    put(&mut *txn, "5005", "own").await;
+    put(&mut txn, "5005", "own").await;
     assert_eq!(txn.scan_parts(&span), [span]);
 }
 
@@ -172,7 +172,7 @@ async fn a_key_that_is_read_all_the_time_is_never_read_stale() {
     for round in 1..50 {
         let mut old = begin(&node);
         for _ in 0..4 {
-            assert_eq!(get(&mut *begin(&node), "hot").await, Some((round - 1).to_string()));
+            assert_eq!(get(&mut begin(&node), "hot").await, Some((round - 1).to_string()));
         }
         let value = round.to_string();
         if round % 2 == 0 {
@@ -181,18 +181,18 @@ async fn a_key_that_is_read_all_the_time_is_never_read_stale() {
             write(&node, &[("hot", &value)]).await;
         }
         let mut txn = begin(&node);
-        assert_eq!(get(&mut *txn, "hot").await, Some(value.clone()));
-        assert_eq!(get(&mut *old, "hot").await, Some((round - 1).to_string()), "an older snapshot keeps its version");
+        assert_eq!(get(&mut txn, "hot").await, Some(value.clone()));
+        assert_eq!(get(&mut old, "hot").await, Some((round - 1).to_string()), "an older snapshot keeps its version");
         // C3: what was answered from memory is validated like everything else.
         for _ in 0..3 {
-            assert_eq!(get(&mut *begin(&node), "hot").await, Some(value.clone()));
+            assert_eq!(get(&mut begin(&node), "hot").await, Some(value.clone()));
         }
         let mut reader = begin(&node);
-        assert_eq!(get(&mut *reader, "hot").await, Some(value.clone()));
+        assert_eq!(get(&mut reader, "hot").await, Some(value.clone()));
         write(&node, &[("hot", "between")]).await;
         // Somebody reads later what is about to be written, so the commit cannot stay at its snapshot.
-        assert_eq!(get(&mut *begin(&node), "other").await, None);
-        put(&mut *reader, "other", "depends on it").await;
+        assert_eq!(get(&mut begin(&node), "other").await, None);
+        put(&mut reader, "other", "depends on it").await;
         assert!(matches!(reader.commit().await, Err(KvError::Retry { .. })));
         write(&node, &[("hot", &value)]).await;
     }
@@ -200,7 +200,7 @@ async fn a_key_that_is_read_all_the_time_is_never_read_stale() {
     txn.delete(key("hot")).unwrap();
     txn.commit().await.unwrap();
     for _ in 0..4 {
-        assert_eq!(get(&mut *begin(&node), "hot").await, None);
+        assert_eq!(get(&mut begin(&node), "hot").await, None);
     }
 }
 
@@ -216,7 +216,7 @@ async fn a_batch_of_points_waits_only_for_what_is_in_its_way() {
     }
     // Rows of both ranges change meanwhile: the batch reads its snapshot.
     let mut other = begin(&node);
-    assert_eq!(get(&mut *other, "003").await.as_deref(), Some("003"));
+    assert_eq!(get(&mut other, "003").await.as_deref(), Some("003"));
     write(&node, &[("003", "new"), ("603", "new")]).await;
     let got = other.get(gets(0, 900)).await.unwrap();
     assert!(got.iter().enumerate().all(|(i, g)| *g == Got::Value(Some(Bytes::from(format!("{i:03}"))))));
@@ -229,23 +229,23 @@ async fn who_only_reads_is_held_to_it_and_never_fails() {
     let node = filled(&[]).await;
     let mut txn = begin(&node);
     txn.only_reads();
-    assert_eq!(get(&mut *txn, "005").await.as_deref(), Some("005"));
+    assert_eq!(get(&mut txn, "005").await.as_deref(), Some("005"));
     assert_eq!(txn.scan(scan("000", "010", 0, false)).await.unwrap().rows.len(), 10);
     write(&node, &[("005", "changed"), ("0051", "new")]).await;
-    assert_eq!(get(&mut *txn, "005").await.as_deref(), Some("005"));
+    assert_eq!(get(&mut txn, "005").await.as_deref(), Some("005"));
     txn.advance().await.unwrap();
-    assert_eq!(get(&mut *txn, "005").await.as_deref(), Some("005"), "what it has read is not known, so its snapshot stays");
+    assert_eq!(get(&mut txn, "005").await.as_deref(), Some("005"), "what it has read is not known, so its snapshot stays");
     assert_eq!(txn.put(key("x"), Bytes::new(), Expect::AsRead), Err(KvError::ReadOnly));
     assert!(txn.get(vec![Get { key: key("005"), columns: Columns::All, lock: UPDATE }]).await.is_err());
     let mut txn = begin(&node);
     txn.only_reads();
-    assert_eq!(get(&mut *txn, "005").await.as_deref(), Some("changed"));
+    assert_eq!(get(&mut txn, "005").await.as_deref(), Some("changed"));
     txn.commit().await.unwrap();
     // One that has written already goes on as it was.
     let mut txn = begin(&node);
-    put(&mut *txn, "y", "own").await;
+    put(&mut txn, "y", "own").await;
     txn.only_reads();
-    put(&mut *txn, "y", "again").await;
+    put(&mut txn, "y", "again").await;
     txn.commit().await.unwrap();
 }
 
@@ -264,8 +264,8 @@ async fn many_reads_are_validated_too() {
         }
         write(&node, &[(changed.as_str(), "new")]).await;
         // Read later than the snapshot: the write has to land above that.
-        get(&mut *begin(&node), "w").await;
-        put(&mut *txn, "w", "1").await;
+        get(&mut begin(&node), "w").await;
+        put(&mut txn, "w", "1").await;
         let outcome = txn.commit().await;
         match &outcome {
             Err(KvError::Retry { cause: RetryCause::ReadChanged, .. }) => assert!(!expected, "{changed}"),
@@ -289,8 +289,8 @@ async fn a_long_read_notices_what_landed_in_it() {
         if let Some(changed) = changed {
             write(&node, &[(changed, "new")]).await;
         }
-        get(&mut *begin(&node), "w").await;
-        put(&mut *txn, "w", "1").await;
+        get(&mut begin(&node), "w").await;
+        put(&mut txn, "w", "1").await;
         let held = txn.commit().await.is_ok();
         assert_eq!(held, changed.is_none_or(|key| !("b".."d").contains(&key)), "{changed:?}");
     }
@@ -305,8 +305,8 @@ async fn assert_merges(isolation: Isolation, read: impl AsyncFn(&mut Txn)) {
         read(&mut *txn).await;
         write(&node, &[(written, "1")]).await;
         // This read puts the commit above that write.
-        get(&mut *begin(&node), "result").await;
-        put(&mut *txn, "result", "1").await;
+        get(&mut begin(&node), "result").await;
+        put(&mut txn, "result", "1").await;
         assert_eq!(txn.commit().await.is_err(), conflicts, "{written}");
     }
 }

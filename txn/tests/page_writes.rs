@@ -17,7 +17,7 @@ use crate::spill::{FOR_UPDATE, Store, get, key, update, value};
 /// A large transaction that has read rows 2 to 6 as a page.
 async fn with_page(store: &Store) -> Box<Txn> {
     let (mut txn, span) = (store.begin(2), Span::new(key(2), key(7)));
-    update(&mut *txn, [0], LockStrength::Update).await;
+    update(&mut txn, [0], LockStrength::Update).await;
     assert!(txn.can_write_pages(&span) && !txn.can_write_pages(&Span::new(key(0), key(7))));
     let scan =
         Scan { span, direction: Direction::Forward, columns: Columns::All, limit_rows: 9, limit_bytes: 999, program: None, lock: None };
@@ -36,9 +36,9 @@ async fn a_page_locks_its_rows_and_is_undone_by_a_rollback() {
         let store = Store::new(1, 0).await;
         let mut txn = with_page(&store).await;
         let savepoint = txn.savepoint();
-        assert!(write(&mut *txn).await);
-        assert!(timeout(Duration::from_secs(1), get(&mut *store.begin(0), 4, FOR_UPDATE)).await.is_err());
-        assert_eq!(get(&mut *store.begin(0), 3, FOR_UPDATE).await, value("old"));
+        assert!(write(&mut txn).await);
+        assert!(timeout(Duration::from_secs(1), get(&mut store.begin(0), 4, FOR_UPDATE)).await.is_err());
+        assert_eq!(get(&mut store.begin(0), 3, FOR_UPDATE).await, value("old"));
         if is_undone {
             txn.rollback_to(savepoint).unwrap();
         }
@@ -52,8 +52,8 @@ async fn a_page_locks_its_rows_and_is_undone_by_a_rollback() {
 async fn a_lock_refuses_the_page_and_its_fence_goes_with_the_transaction() {
     let store = Store::new(1, 0).await;
     let (mut txn, mut other) = (with_page(&store).await, store.begin(0));
-    get(&mut *other, 4, FOR_UPDATE).await.unwrap();
-    assert!(!write(&mut *txn).await);
+    get(&mut other, 4, FOR_UPDATE).await.unwrap();
+    assert!(!write(&mut txn).await);
     txn.commit().await.unwrap();
     sleep(Duration::from_secs(2)).await;
     assert_eq!((store.intents(), store.rows().await.len()), (0, 24));
@@ -66,7 +66,7 @@ async fn a_newer_version_refuses_the_page_and_its_read_does_not_count() {
         other.put(key(5), "other".into(), Expect::AsRead).unwrap();
         other.commit().await.unwrap();
         sleep(Duration::from_secs(1)).await;
-        !write(&mut *txn).await && txn.commit().await.is_ok()
+        !write(&mut txn).await && txn.commit().await.is_ok()
     })
     .await;
 }
@@ -84,10 +84,10 @@ async fn the_outcome_of_a_page_stays_true_whatever_the_network_does() {
                 lost_arrive_after: Some(late),
                 ..Default::default()
             });
-            let is_written = write(&mut *txn).await;
+            let is_written = write(&mut txn).await;
             store.host.set_network(NetworkFaults::default());
             sleep(2 * late).await;
-            is_right &= get(&mut *txn, 2, FOR_UPDATE).await == value(if is_written { "page" } else { "old" });
+            is_right &= get(&mut txn, 2, FOR_UPDATE).await == value(if is_written { "page" } else { "old" });
             txn.rollback().await;
             sleep(late).await;
         }

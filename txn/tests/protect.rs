@@ -100,16 +100,16 @@ async fn an_open_transaction_keeps_what_it_reads_and_holds_back_no_more_than_tha
     let store = Store::new(3, config()).await;
     let mut first = store.nodes[2].begin(TxnOptions::default());
     // Ten times the TTL.
-    store.go_on(60, &mut *first, |_, seen| assert_eq!(seen.unwrap(), "0")).await;
+    store.go_on(60, &mut first, |_, seen| assert_eq!(seen.unwrap(), "0")).await;
     let mut second = store.nodes[1].begin(TxnOptions { read_only: true, ..TxnOptions::default() });
-    store.go_on(60, &mut *second, |_, seen| assert_eq!(seen.unwrap(), "60")).await;
-    assert_eq!(both(&mut *first).await.unwrap(), "0");
+    store.go_on(60, &mut second, |_, seen| assert_eq!(seen.unwrap(), "60")).await;
+    assert_eq!(both(&mut first).await.unwrap(), "0");
     assert!(store.protects(2) && store.protects(3) && !store.protects(1));
     assert!(store.versions(&key("a")) > 120, "nothing was removed above the oldest snapshot");
     assert!(store.nodes[2].protected_age() > Duration::from_secs(600) && store.nodes[0].protected_age().is_zero());
     first.commit().await.unwrap();
     // The second holds back what is newer than it, no more.
-    store.go_on(6, &mut *second, |_, seen| assert_eq!(seen.unwrap(), "60")).await;
+    store.go_on(6, &mut second, |_, seen| assert_eq!(seen.unwrap(), "60")).await;
     let versions = store.versions(&key("a"));
     assert!((60..75).contains(&versions) && !store.protects(3), "{versions}");
     second.rollback().await;
@@ -125,7 +125,7 @@ async fn a_read_in_the_past_stays_open_and_locks_and_writes_work_in_old_transact
     sleep(TTL - Duration::from_secs(5)).await;
     let mut reader = store.nodes[1].begin(TxnOptions { as_of: Some(past), ..TxnOptions::default() });
     let mut writer = store.nodes[1].begin(TxnOptions::default());
-    store.go_on(24, &mut *reader, |_, seen| assert_eq!(seen.unwrap(), "0")).await;
+    store.go_on(24, &mut reader, |_, seen| assert_eq!(seen.unwrap(), "0")).await;
     // What it locks is the newest; it has read nothing that would have had to stay.
     let lock = Some(Locking { strength: LockStrength::Update, wait: LockWait::Block(None) });
     writer.get(vec![Get { key: key("a"), columns: Columns::All, lock }]).await.unwrap();
@@ -133,11 +133,11 @@ async fn a_read_in_the_past_stays_open_and_locks_and_writes_work_in_old_transact
     writer.commit().await.unwrap();
     // One that was too old when it began stays so, with whatever its node protects.
     let mut late = store.nodes[0].begin(TxnOptions { as_of: Some(past), ..TxnOptions::default() });
-    assert!(refused(&both(&mut *late).await));
+    assert!(refused(&both(&mut late).await));
     drop(reader);
     sleep(TTL).await;
     let mut late = store.nodes[1].begin(TxnOptions { as_of: Some(past), ..TxnOptions::default() });
-    assert!(refused(&both(&mut *late).await));
+    assert!(refused(&both(&mut late).await));
 }
 
 #[tokio::test(start_paused = true)]
@@ -145,10 +145,10 @@ async fn read_committed_keeps_the_snapshot_of_its_statement() {
     let store = Store::new(1, config()).await;
     let mut txn = store.nodes[0].begin(TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() });
     txn.begin_statement();
-    store.go_on(30, &mut *txn, |_, seen| assert_eq!(seen.unwrap(), "0")).await;
+    store.go_on(30, &mut txn, |_, seen| assert_eq!(seen.unwrap(), "0")).await;
     assert!(store.protects(1));
     txn.begin_statement();
-    assert_eq!(both(&mut *txn).await.unwrap(), "30");
+    assert_eq!(both(&mut txn).await.unwrap(), "30");
     sleep(PERIOD * 3).await;
     assert!(!store.protects(1), "the new statement's snapshot is not old yet");
     assert!(store.versions(&key("a")) < 20);
@@ -158,12 +158,12 @@ async fn read_committed_keeps_the_snapshot_of_its_statement() {
 async fn a_node_that_cannot_renew_refuses_and_never_reads_what_is_left() {
     let store = Store::new(2, config()).await;
     let mut txn = store.nodes[1].begin(TxnOptions::default());
-    store.go_on(24, &mut *txn, |_, seen| assert_eq!(seen.unwrap(), "0")).await;
+    store.go_on(24, &mut txn, |_, seen| assert_eq!(seen.unwrap(), "0")).await;
     // Rows are readable and cannot be written: everybody knows what the node protected, until that lapses.
     store.cluster.set_fault_hook(Some(Box::new(|range| if range == SYSTEM { Fault::Refused } else { Fault::None })));
     let (mut reads, mut refusals) = (0, 0);
     store
-        .go_on(36, &mut *txn, |_, seen| match seen {
+        .go_on(36, &mut txn, |_, seen| match seen {
             Ok(seen) => {
                 assert!(seen == "0" && refusals == 0, "once refused, always refused");
                 reads += 1;
@@ -179,8 +179,8 @@ async fn a_node_that_cannot_renew_refuses_and_never_reads_what_is_left() {
     assert!(versions < 20, "collection goes on: {versions}");
     store.cluster.set_fault_hook(None);
     sleep(TTL).await;
-    assert!(refused(&both(&mut *txn).await));
-    let why = both(&mut *txn).await.unwrap_err().to_string();
+    assert!(refused(&both(&mut txn).await));
+    let why = both(&mut txn).await.unwrap_err().to_string();
     assert!(why.contains("this node could not"), "{why}");
     assert!(!store.protects(2), "the row has lapsed and was removed");
 }
@@ -189,10 +189,10 @@ async fn a_node_that_cannot_renew_refuses_and_never_reads_what_is_left() {
 async fn without_the_rows_nothing_is_collected() {
     let store = Store::new(2, config()).await;
     let mut txn = store.nodes[1].begin(TxnOptions::default());
-    store.go_on(6, &mut *txn, |_, seen| assert_eq!(seen.unwrap(), "0")).await;
+    store.go_on(6, &mut txn, |_, seen| assert_eq!(seen.unwrap(), "0")).await;
     store.cluster.lose_lease(SYSTEM, NodeId(1), TTL * 4);
     let mut refusals = 0;
-    store.go_on(36, &mut *txn, |_, seen| refusals += usize::from(refused(&seen))).await;
+    store.go_on(36, &mut txn, |_, seen| refusals += usize::from(refused(&seen))).await;
     assert!(refusals > 20, "a node that does not know what it holds says so: {refusals}");
     assert!(store.versions(&key("a")) > 40);
     sleep(TTL * 4).await;
@@ -204,18 +204,18 @@ async fn the_dead_and_the_very_old_hold_nothing_back() {
     let store = Store::new(2, Config { snapshot_age_max: TTL * 5, ..config() }).await;
     let mut dead = store.nodes[1].begin(TxnOptions::default());
     let mut old = store.nodes[0].begin(TxnOptions::default());
-    store.go_on(24, &mut *dead, |_, seen| assert_eq!(seen.unwrap(), "0")).await;
+    store.go_on(24, &mut dead, |_, seen| assert_eq!(seen.unwrap(), "0")).await;
     assert!(store.protects(2));
     store.cluster.kill(NodeId(2), Duration::from_millis(10));
     store
-        .go_on(48, &mut *old, |i, seen| match i {
+        .go_on(48, &mut old, |i, seen| match i {
             ..36 => assert_eq!(seen.unwrap(), "0"),
             36 | 37 => {}
             _ => assert!(refused(&seen)),
         })
         .await;
     assert!(!store.protects(2));
-    let why = both(&mut *old).await.unwrap_err().to_string();
+    let why = both(&mut old).await.unwrap_err().to_string();
     assert!(why.contains("at most 300 seconds"), "{why}");
     let versions = store.versions(&key("a"));
     assert!(versions < 20, "{versions}");

@@ -98,7 +98,7 @@ impl Store {
     }
 
     pub async fn rows(&self) -> Rows {
-        scan(&mut *self.begin(1), table(), Direction::Forward, 0, None).await.unwrap().into_iter().collect()
+        scan(&mut self.begin(1), table(), Direction::Forward, 0, None).await.unwrap().into_iter().collect()
     }
 }
 
@@ -223,7 +223,7 @@ async fn random_statements_views_and_savepoints_see_what_a_buffer_would_show() {
             let mut txn = store.begin_at(2, level);
             let mut expected = Expected { now: committed.clone(), statement: committed.clone(), ..Expected::default() };
             for _ in 0..150 {
-                random_step(&mut *txn, &mut expected, &mut rng).await.unwrap();
+                random_step(&mut txn, &mut expected, &mut rng).await.unwrap();
             }
             assert!(store.intents() > 0 && store.rows().await == committed, "seed {seed}");
             if rng.random_bool(0.8) {
@@ -255,10 +255,10 @@ async fn a_long_history_of_one_key_is_read_and_removed() {
     }
     for n in [0, 700, 1999, 2999] {
         txn.look_from(views[n]);
-        assert_eq!(get(&mut *txn, 3, None).await.unwrap(), Got::Value(Some(of(n))));
+        assert_eq!(get(&mut txn, 3, None).await.unwrap(), Got::Value(Some(of(n))));
     }
     assert!(store.lock_entries() > 1000);
-    assert_eq!(scan(&mut *store.begin(0), table(), Direction::Reverse, 0, None).await.unwrap().len(), usize::from(KEYS));
+    assert_eq!(scan(&mut store.begin(0), table(), Direction::Reverse, 0, None).await.unwrap().len(), usize::from(KEYS));
     txn.commit().await.unwrap();
     sleep(Duration::from_secs(1)).await;
     assert_eq!((store.rows().await[&key(3)].clone(), store.lock_entries()), (of(2999), 0));
@@ -268,10 +268,10 @@ async fn a_long_history_of_one_key_is_read_and_removed() {
 async fn intents_keep_others_out_like_the_locks_that_they_replace() {
     let store = Store::new(1, 0).await;
     let mut txn = store.begin(2);
-    update(&mut *txn, [1], LockStrength::NoKeyUpdate).await;
-    update(&mut *txn, [2], LockStrength::Update).await;
-    get(&mut *txn, 3, lock(LockStrength::Share, LockWait::NoWait)).await.unwrap();
-    spill(&mut *txn).await;
+    update(&mut txn, [1], LockStrength::NoKeyUpdate).await;
+    update(&mut txn, [2], LockStrength::Update).await;
+    get(&mut txn, 3, lock(LockStrength::Share, LockWait::NoWait)).await.unwrap();
+    spill(&mut txn).await;
     assert_eq!((store.intents(), store.nodes[0].locks().await.len()), (3, 0));
     use LockStrength::*;
     for (n, granted) in [(1, &[KeyShare][..]), (2, &[]), (3, &[KeyShare, Share]), (4, &[KeyShare, Share, NoKeyUpdate, Update])] {
@@ -284,10 +284,10 @@ async fn intents_keep_others_out_like_the_locks_that_they_replace() {
             ];
             for (wait, refusal) in refusals {
                 let expected = if granted.contains(&strength) { value("old") } else { refusal };
-                let scanned = scan(&mut *other, Span::point(key(n)), Direction::Forward, 0, lock(strength, wait)).await;
+                let scanned = scan(&mut other, Span::point(key(n)), Direction::Forward, 0, lock(strength, wait)).await;
                 let scanned = scanned.map(|mut rows| rows.pop().map_or(Got::Skipped, |(_, value)| Got::Value(Some(value))));
                 assert_eq!(
-                    (get(&mut *other, n, lock(strength, wait)).await, scanned),
+                    (get(&mut other, n, lock(strength, wait)).await, scanned),
                     (expected.clone(), expected),
                     "{n} {strength:?} {wait:?}"
                 );
@@ -303,12 +303,12 @@ async fn a_locking_scan_passes_rows_that_a_running_transaction_has_inserted() {
     let store = Store::new(1, 0).await;
     let mut txn = store.begin(2);
     txn.put(key(KEYS), "new".into(), Expect::AsRead).unwrap();
-    spill(&mut *txn).await;
+    spill(&mut txn).await;
     assert_eq!(store.intents(), 1);
     for (direction, limit) in [(Direction::Forward, 0), (Direction::Forward, 5), (Direction::Reverse, 0)] {
         let mut other = store.begin(1);
         let wait = LockWait::Block(Some(Duration::from_secs(1)));
-        let rows = scan(&mut *other, table(), direction, limit, lock(LockStrength::Update, wait)).await;
+        let rows = scan(&mut other, table(), direction, limit, lock(LockStrength::Update, wait)).await;
         assert_eq!(rows.map(|rows| rows.len()), Ok(usize::from(KEYS)));
         other.commit().await.unwrap();
     }
@@ -323,33 +323,33 @@ async fn a_foreign_key_check_does_not_wait_for_a_loaded_row() {
     txn.lay(vec![(key(KEYS), "new".into())]).await.unwrap();
     txn.settle_laid().await.unwrap();
     let mut other = store.begin(1);
-    assert_eq!(get(&mut *other, KEYS, lock(LockStrength::KeyShare, LockWait::NoWait)).await, Ok(Got::Value(None)));
+    assert_eq!(get(&mut other, KEYS, lock(LockStrength::KeyShare, LockWait::NoWait)).await, Ok(Got::Value(None)));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_waiter_does_not_keep_the_owner_from_locking_its_row_again() {
     let store = Store::new(1, 100).await;
     let (mut txn, mut waiter) = (store.begin(2), store.begin_at(1, Isolation::ReadCommitted));
-    get(&mut *txn, 1, lock(LockStrength::NoKeyUpdate, LockWait::NoWait)).await.unwrap();
+    get(&mut txn, 1, lock(LockStrength::NoKeyUpdate, LockWait::NoWait)).await.unwrap();
     let owner = async {
         sleep(Duration::from_millis(20)).await;
-        update(&mut *txn, 1..20, LockStrength::NoKeyUpdate).await;
+        update(&mut txn, 1..20, LockStrength::NoKeyUpdate).await;
         sleep(Duration::from_secs(1)).await;
-        assert_eq!(get(&mut *txn, 1, FOR_UPDATE).await, value("new"));
+        assert_eq!(get(&mut txn, 1, FOR_UPDATE).await, value("new"));
         txn.commit().await.unwrap();
     };
-    assert_eq!(tokio::join!(get(&mut *waiter, 1, FOR_UPDATE), owner).0, value("new"));
+    assert_eq!(tokio::join!(get(&mut waiter, 1, FOR_UPDATE), owner).0, value("new"));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_write_after_a_spilled_lock_lies_above_the_commit() {
     let store = Store::new(1, 0).await;
     let (mut writer, mut txn) = (store.begin(1), store.begin(2));
-    get(&mut *txn, 1, FOR_UPDATE).await.unwrap();
-    spill(&mut *txn).await;
+    get(&mut txn, 1, FOR_UPDATE).await.unwrap();
+    spill(&mut txn).await;
     sleep(Duration::from_millis(100)).await;
-    get(&mut *store.begin(0), 9, None).await.unwrap();
-    update(&mut *txn, [9], LockStrength::Update).await;
+    get(&mut store.begin(0), 9, None).await.unwrap();
+    update(&mut txn, [9], LockStrength::Update).await;
     let at = txn.commit().await.unwrap();
     writer.put(key(1), "later".into(), Expect::AsRead).unwrap();
     assert!(writer.commit().await.unwrap() > at);
@@ -360,8 +360,8 @@ async fn readers_do_not_resolve_and_the_sweep_does() {
     for commits in [true, false] {
         let store = Store::new(1, 0).await;
         let mut txn = store.begin(2);
-        update(&mut *txn, [0], LockStrength::Update).await;
-        update(&mut *txn, 12..KEYS, LockStrength::Update).await;
+        update(&mut txn, [0], LockStrength::Update).await;
+        update(&mut txn, 12..KEYS, LockStrength::Update).await;
         // The record is on node 1. The gateway dies before it has resolved anything on node 2.
         store.host.set_cut(Some((NodeId(3), NodeId(2))));
         if commits {
@@ -370,11 +370,11 @@ async fn readers_do_not_resolve_and_the_sweep_does() {
         store.host.kill(NodeId(3), Duration::ZERO);
         let expected = if commits { "new" } else { "old" };
         let has_all = async || store.rows().await.range(key(12)..).filter(|(_, value)| *value == expected).count() == 12;
-        assert!(has_all().await && get(&mut *store.begin(0), 20, None).await == value(expected));
+        assert!(has_all().await && get(&mut store.begin(0), 20, None).await == value(expected));
         let intents = store.intents();
         assert!(intents >= 12);
         if commits {
-            get(&mut *store.begin(0), 15, FOR_UPDATE).await.unwrap();
+            get(&mut store.begin(0), 15, FOR_UPDATE).await.unwrap();
             assert_eq!(store.intents(), intents - 1, "a writer resolves its own key only");
         }
         sleep(Duration::from_secs(40)).await;
@@ -386,25 +386,25 @@ async fn readers_do_not_resolve_and_the_sweep_does() {
 async fn a_transaction_that_others_have_aborted_does_not_read_around_its_writes() {
     let store = Store::new(1, 0).await;
     let mut txn = store.begin(2);
-    update(&mut *txn, [1, 20], LockStrength::Update).await;
+    update(&mut txn, [1, 20], LockStrength::Update).await;
     store.host.set_network(solo::NetworkFaults { lost: 1000, ..Default::default() });
-    assert_eq!(get(&mut *store.begin(0), 1, FOR_UPDATE).await, value("old"));
+    assert_eq!(get(&mut store.begin(0), 1, FOR_UPDATE).await, value("old"));
     store.host.set_network(solo::NetworkFaults::default());
     txn.begin_statement();
-    assert!(matches!(get(&mut *txn, 1, None).await, Err(KvError::Retry { cause: RetryCause::TakenForDead, .. })));
+    assert!(matches!(get(&mut txn, 1, None).await, Err(KvError::Retry { cause: RetryCause::TakenForDead, .. })));
 }
 
 #[tokio::test(start_paused = true)]
 async fn readers_cannot_push_a_slow_commit_for_ever() {
     let store = Store::new(1, 0).await;
     let mut txn = store.begin(2);
-    scan(&mut *txn, table(), Direction::Forward, 0, None).await.unwrap();
-    update(&mut *txn, 0..4, LockStrength::Update).await;
+    scan(&mut txn, table(), Direction::Forward, 0, None).await.unwrap();
+    update(&mut txn, 0..4, LockStrength::Update).await;
     // Only the gateway's requests travel, and each takes longer than any push reaches.
     store.host.set_network(solo::NetworkFaults { delay_ms_max: 2000, ..Default::default() });
     let reader = async {
         loop {
-            get(&mut *store.begin(0), 1, None).await.unwrap();
+            get(&mut store.begin(0), 1, None).await.unwrap();
             sleep(Duration::from_millis(5)).await;
         }
     };
@@ -422,7 +422,7 @@ async fn readers_cannot_push_a_slow_commit_for_ever() {
 async fn an_old_transaction_commits_above_the_closed_timestamp_of_its_record() {
     let store = Store::new(1, 0).await;
     let mut old = store.begin(2);
-    update(&mut *old, [10, 11], LockStrength::Update).await;
+    update(&mut old, [10, 11], LockStrength::Update).await;
     sleep(Duration::from_secs(20)).await;
     let mut other = store.begin(0);
     other.put(key(1), "new".into(), Expect::AsRead).unwrap();

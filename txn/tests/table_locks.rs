@@ -98,7 +98,7 @@ async fn a_session_waits_for_the_locks_of_its_own_commit_in_doubt() {
     let (mut locks, mut txn) = (writer(&nodes[1], 0..1), nodes[1].begin(TxnOptions::default()));
     txn.put(Key::from_static(b"\x10row"), "value".into(), Expect::AsRead).unwrap();
     host.set_cut(Some((nodes[1].node(), nodes[0].node())));
-    tokio::time::timeout(Duration::from_millis(1), locks.commit(&mut *txn)).await.unwrap_err();
+    tokio::time::timeout(Duration::from_millis(1), locks.commit(&mut txn)).await.unwrap_err();
     host.set_cut(None);
     drop((txn, locks));
     assert_eq!(try_strong(&nodes[1], 0).await, None);

@@ -35,7 +35,7 @@ impl<'a> Foreground<'a> {
     pub async fn create(cluster: &'a Cluster, kind: JobKind, description: &str, input: &(impl Serialize + Sync)) -> Result<Self> {
         let spec = JobSpec::new(kind, (cluster.random() % OBJECT_LIMIT).cast_signed(), (ROOT_ROLE_OID, 0), description);
         let mut txn = cluster.kv().begin(TxnOptions::default());
-        let job = cluster.database.jobs().create_running(spec.with_input(to_json(input)?), &mut *txn)?;
+        let job = cluster.database.jobs().create_running(spec.with_input(to_json(input)?), &mut txn)?;
         let mut job = job.ok_or_else(|| SqlError::internal("this node runs no jobs"))?;
         txn.commit().await?;
         Ok(Foreground { cluster, run: job.start(), job: Some(job) })

@@ -26,7 +26,7 @@ pub(super) fn hashes(statements: &[String]) -> BTreeSet<String> {
 }
 
 pub(super) fn checksum(statements: &[String]) -> String {
-    hex::encode(&statements.iter().fold(Sha256::new(), |hash, statement| hash.chain_update(without_comments(statement))).finalize())
+    hex::encode(statements.iter().fold(Sha256::new(), |hash, statement| hash.chain_update(without_comments(statement))).finalize())
 }
 
 impl Migration {

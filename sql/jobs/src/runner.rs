@@ -153,7 +153,7 @@ impl Jobs {
     }
 
     pub(crate) fn now(&self) -> Micros {
-        schedule::now(&*self.kv)
+        schedule::now(&self.kv)
     }
 
     /// All jobs, by id.

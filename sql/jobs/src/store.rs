@@ -172,12 +172,12 @@ impl Store {
     pub(crate) async fn update_all(&self, ids: &[JobId], edit: Edit<'_>) -> Result<Records> {
         let mut txn = self.0.begin(TxnOptions::default());
         for _ in 1..ATTEMPTS_MAX {
-            match try_update(&mut *txn, ids, edit).await {
+            match try_update(&mut txn, ids, edit).await {
                 Err(error) if matches!(error.kv(), Some(KvError::Retry { .. } | KvError::Deadlock { .. })) => txn.restart(),
                 outcome => return outcome,
             }
         }
-        try_update(&mut *txn, ids, edit).await
+        try_update(&mut txn, ids, edit).await
     }
 }
 

@@ -44,7 +44,7 @@ pub async fn poll(cluster: Arc<Cluster>, stop: Watcher<bool>) -> Vec<Period> {
         let outcome = tokio::select! {
             biased;
             _ = up.changed() => Err(KvError::Unavailable("the gateway has died".into())),
-            outcome = read(&*kv, from, until) => outcome,
+            outcome = read(&kv, from, until) => outcome,
         };
         match outcome {
             Ok(versions) => periods.push(Period { after: from, until, versions }),

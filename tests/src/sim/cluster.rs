@@ -10,9 +10,9 @@ use meridian_replication::api::{Locality, NodeId, RangeAdmin as _, RangeDescript
 use meridian_replication::span_config::SYSTEM_END;
 use meridian_replication::transport::LatencyMatrix;
 use meridian_replication::transport::simulated::{SimulatedNetwork, SimulatedOptions};
+use meridian_storage::Span;
 use meridian_storage::engine::{Reader as _, Space};
 use meridian_storage::memory::MemoryEngine;
-use meridian_storage::{Span, Version};
 use meridian_txn::Kv;
 use parking_lot::Mutex;
 use rand::Rng as _;
@@ -322,8 +322,8 @@ impl Cluster {
     pub fn settled_with(&self, table: &Span, voters: usize) -> Result<(), String> {
         let ordinary = self.plan.replication_factor.min(self.plan.nodes);
         let has_more = ordinary > 1 && self.plan.nodes >= SYSTEM_VOTERS && !Control::SystemReplication.is_off();
-        for (range, process) in self.served()? {
-            let is_raised = has_more && range.span.start[..] < *SYSTEM_END && process.kv.version().allows(Version::LARGE_CLUSTERS);
+        for (range, _) in self.served()? {
+            let is_raised = has_more && range.span.start[..] < *SYSTEM_END;
             let wanted = match is_raised {
                 true if range.span.end[..] > *SYSTEM_END && ordinary < SYSTEM_VOTERS => {
                     return Err(format!("{} holds tables and system data", range.id));

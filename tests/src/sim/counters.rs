@@ -91,9 +91,9 @@ impl Counters {
             let act = async {
                 match die {
                     0 => drop(kv.split_at(key(counter)).await),
-                    1..4 if sets => sets = self.set(&*kv, self.ask(gateway, gateway)).await,
-                    4..12 => self.count_by_commit(&*kv, asked).await,
-                    _ => self.count(&*kv, asked, &mut rng).await,
+                    1..4 if sets => sets = self.set(&kv, self.ask(gateway, gateway)).await,
+                    4..12 => self.count_by_commit(&kv, asked).await,
+                    _ => self.count(&kv, asked, &mut rng).await,
                 }
             };
             tokio::select! {

@@ -53,7 +53,7 @@ impl Leaseholders {
         match reading(intent.head(), self.known_fate(intent.attempt), header.attempt, header.read_ts) {
             IntentReading::Ignore => Ok(None),
             IntentReading::Committed(ts) => Ok(Some(mvcc::Version { ts, writer: intent.attempt, value: intent.value })),
-            _ => Err(Blocked::Undecided { key: key.clone(), intent: Box::new(intent), at: header.read_ts }),
+            IntentReading::Stop => Err(Blocked::Undecided { key: key.clone(), intent: Box::new(intent), at: header.read_ts }),
         }
     }
 

@@ -28,17 +28,20 @@ pub(super) struct BucketConfig(BTreeMap<&'static str, String>);
 impl BucketConfig {
     /// The section of `bucket` in the text of the file.
     pub fn find(text: &str, bucket: &str) -> Result<BucketConfig, String> {
-        let malformed = |line| format!("line {line} is neither [BUCKET] nor NAME = VALUE below one; the names are {}", SETTINGS.join(", "));
-        let verbatim = ParseOption { enabled_quote: false, enabled_escape: false, ..ParseOption::default() };
-        let file = Ini::load_from_str_opt(text.trim_end(), verbatim).map_err(|error| malformed(error.line))?;
-        let mut found = None;
-        for (section, (name, value)) in file.iter().flat_map(|(section, settings)| settings.iter().map(move |each| (section, each))) {
-            let is_valid = section.is_some() && !value.is_empty() && value.bytes().all(|byte| byte.is_ascii_graphic());
-            let Some(name) = SETTINGS.into_iter().find(|known| *known == name && is_valid) else {
-                return Err(malformed(line_number(text, name, value)));
-            };
-            if section == Some(bucket) {
-                found.get_or_insert_with(BTreeMap::new).insert(name, value.to_owned());
+        let (mut found, mut section) = (None, None);
+        // Line by line, because the parser would join a line to the next one, and knows no line numbers of settings.
+        for (line, number) in text.lines().zip(1..) {
+            let malformed =
+                || format!("line {number} is neither [BUCKET] nor NAME = VALUE below one; the names are {}", SETTINGS.join(", "));
+            let verbatim = ParseOption { enabled_quote: false, enabled_escape: false, ..ParseOption::default() };
+            let parsed = Ini::load_from_str_opt(line.trim(), verbatim).map_err(|_| malformed())?;
+            section = parsed.sections().flatten().next().map(str::to_owned).or(section);
+            for (name, value) in parsed.iter().flat_map(|(_, settings)| settings.iter()) {
+                let is_valid = section.is_some() && !value.is_empty() && value.bytes().all(|byte| byte.is_ascii_graphic());
+                let name = SETTINGS.into_iter().find(|known| *known == name && is_valid).ok_or_else(malformed)?;
+                if section.as_deref() == Some(bucket) {
+                    found.get_or_insert_with(BTreeMap::new).insert(name, value.to_owned());
+                }
             }
         }
         found.map(BucketConfig).ok_or_else(|| format!("it has no settings for bucket \"{bucket}\""))
@@ -89,15 +92,6 @@ impl BucketConfig {
     }
 }
 
-/// The line of a setting. The parser joins a line without `=` to the name that follows it.
-fn line_number(text: &str, name: &str, value: &str) -> usize {
-    let is_it = |line: &str| match name.split_once('\n') {
-        Some((first, _)) => line == first.trim(),
-        None => line.starts_with(name) && line.ends_with(value),
-    };
-    text.lines().map(str::trim).take_while(|line| !is_it(line)).count() + 1
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -113,6 +107,7 @@ mod tests {
             (format!("[b]\n{keys}hush"), "line 4 is neither"),
             (format!("[b]\nhush\n{keys}"), "line 2 is neither"),
             (format!("[b]\n{keys}hush==\n"), "line 4 is neither"),
+            (format!("[b]\n{keys}  hush\n"), "line 4 is neither"),
             (keys.to_owned(), "line 1 is neither"),
             (format!("[b]\n{keys}endpoint_url = http://id:hush@127.0.0.1"), "endpoint_url is not"),
         ];

@@ -200,7 +200,7 @@ pub struct CatalogStore {
 impl CatalogStore {
     /// A catalog over `kv`; nothing is read until it is used.
     pub fn new(kv: Arc<Kv>) -> Self {
-        let home = Home::new(&*kv);
+        let home = Home::new(&kv);
         kv.watch(VERSION_KEY.clone());
         let (cache, following, added_rows) = Default::default();
         CatalogStore { kv, cache, following, oids: Mutex::new((0, 0)), home, added_rows }

@@ -484,9 +484,9 @@ impl Session {
             } else {
                 keys::table_prefix(descriptor.storage_id)
             };
-            release_borders(&*self.db.kv, &Span::prefix(all)).await?;
+            release_borders(&self.db.kv, &Span::prefix(all)).await?;
             if let Some(buckets) = index.buckets {
-                release_borders(&*self.db.kv, &Span::prefix(colocation::area(buckets.database))).await?;
+                release_borders(&self.db.kv, &Span::prefix(colocation::area(buckets.database))).await?;
             }
             return sink.complete("ALTER TABLE").await;
         }
@@ -515,8 +515,8 @@ impl Session {
             for prefix in &prefixes {
                 let border = border_at(descriptor, index, [&prefix[..], &key].concat(), row.len())?;
                 if change == BorderChange::Split {
-                    split_for_good(&*self.db.kv, &border).await?;
-                } else if release_borders(&*self.db.kv, &Span::point(border)).await? == 0 {
+                    split_for_good(&self.db.kv, &border).await?;
+                } else if release_borders(&self.db.kv, &Span::point(border)).await? == 0 {
                     let message = format!("index \"{}\" was not split at these values", index.name);
                     return Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message));
                 }

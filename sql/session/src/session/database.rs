@@ -228,7 +228,7 @@ impl Database {
         let extras = Extras { kv: kv.clone(), roster: roster.clone(), door: Arc::clone(&door), jobs: jobs.clone() };
         Arc::new(Database {
             catalog: CatalogStore::new(kv.clone()),
-            started: super::environment::kv_micros(&*kv),
+            started: super::environment::kv_micros(&kv),
             memory: kv.memory(),
             kv,
             system: Arc::new(SystemCatalog::new(Arc::new(extras))),

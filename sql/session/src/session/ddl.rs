@@ -273,7 +273,7 @@ impl Session {
         self.note_altered(&changed, &changes);
         let txn = self.transaction();
         new_tables::new_spans(&changed.before, &changes).into_iter().for_each(|span| txn.kv.declare_private(span));
-        changes.prepare_ranges(&*db.kv, txn.kv.as_mut()).await?;
+        changes.prepare_ranges(&db.kv, txn.kv.as_mut()).await?;
         let snapshot = changes.flush(txn.kv.as_mut()).await?;
         (txn.catalog, txn.changes) = (Some(snapshot), Some(changes));
         if self.newer_catalog().is_some() {

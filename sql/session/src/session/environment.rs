@@ -257,7 +257,7 @@ impl Session {
 
 /// The clock in PostgreSQL's microseconds.
 pub(super) fn clock_micros(db: &Database) -> i64 {
-    kv_micros(&*db.kv)
+    kv_micros(&db.kv)
 }
 
 /// The same of the store below.

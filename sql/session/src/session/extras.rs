@@ -45,7 +45,7 @@ pub struct Extras {
 #[async_trait]
 impl SystemExtras for Extras {
     fn now_micros(&self) -> i64 {
-        kv_micros(&*self.kv)
+        kv_micros(&self.kv)
     }
 
     async fn activity(&self, asking: i32) -> Vec<Activity> {
@@ -53,11 +53,11 @@ impl SystemExtras for Extras {
     }
 
     async fn replication_slots(&self, catalog: &CatalogSnapshot) -> Result<Vec<SlotStatus>> {
-        super::logical_replication::slot_statuses(&*self.kv, catalog).await
+        super::logical_replication::slot_statuses(&self.kv, catalog).await
     }
 
     async fn subscription_status(&self, subscription: Oid) -> Result<SubscriptionStatus> {
-        super::logical_replication::subscription_status(&*self.kv, &self.jobs, subscription).await
+        super::logical_replication::subscription_status(&self.kv, &self.jobs, subscription).await
     }
 
     async fn jobs(&self, catalog: &CatalogSnapshot, rights: &Rights<'_>) -> Result<Vec<Vec<Datum>>> {
@@ -149,11 +149,11 @@ impl SystemExtras for Extras {
     }
 
     async fn sequence(&self, sequence: Oid) -> Result<Option<SequenceInfo>> {
-        standing(&*self.kv, sequence_key(sequence)).await.map(sequence_info)
+        standing(&self.kv, sequence_key(sequence)).await.map(sequence_info)
     }
 
     async fn sequence_of(&self, sequence: &RelationDescriptor) -> Result<Option<SequenceInfo>> {
-        let counters = try_join_all(Counters::of(sequence).keys().into_iter().map(|key| standing(&*self.kv, key))).await?;
+        let counters = try_join_all(Counters::of(sequence).keys().into_iter().map(|key| standing(&self.kv, key))).await?;
         Ok(counters.into_iter().filter_map(sequence_info).max_by_key(|info| (info.last, info.called)))
     }
 }

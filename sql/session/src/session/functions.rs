@@ -381,7 +381,7 @@ impl ExecutorFunctions for SessionFunctions {
             ("pg_terminate_backend", [Datum::Int4(pid)]) => self.terminate(*pid, 0).await.map(Datum::Bool),
             ("pg_terminate_backend", [Datum::Int4(pid), Datum::Int8(wait)]) => self.terminate(*pid, *wait).await.map(Datum::Bool),
             ("pg_blocking_pids", [Datum::Int4(pid)]) => {
-                Ok(crate::system_catalog::array(DataType::INT4, self.blockers.of(&*self.db.kv, *pid).await))
+                Ok(crate::system_catalog::array(DataType::INT4, self.blockers.of(&self.db.kv, *pid).await))
             }
             (name, args) if name.starts_with("pg_stat_") => {
                 self.cancel.run(self.statistics.call(name, args)).await?.ok_or_else(|| SqlError::unsupported(format!("function {name}")))

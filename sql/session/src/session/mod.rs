@@ -260,7 +260,7 @@ impl Session {
     ) -> Result<Self> {
         let mut settings = admission::settings_of(catalog, role, database, start)?;
         settings.force("node_id", &db.kv.node().0.to_string());
-        settings.force(LOCALITY_SETTING, &regions::own_locality(&*db.kv));
+        settings.force(LOCALITY_SETTING, &regions::own_locality(&db.kv));
         let (collate, ctype) = database.locale_names();
         settings.force("lc_collate", collate);
         settings.force("lc_ctype", ctype);

@@ -160,7 +160,7 @@ pub struct Roster {
 impl Roster {
     /// No sessions yet, and no other nodes.
     pub fn new(kv: Arc<Kv>) -> Self {
-        let counting_since = super::environment::kv_micros(&*kv);
+        let counting_since = super::environment::kv_micros(&kv);
         Roster {
             kv,
             sessions: Arc::default(),
@@ -198,7 +198,7 @@ impl Roster {
 
     /// The sessions of this node.
     pub fn here(&self) -> Vec<Activity> {
-        let now = kv_micros(&*self.kv);
+        let now = kv_micros(&self.kv);
         let waits = self.statistics.wait_events();
         self.sessions.lock().iter().map(|(pid, entry)| activity(*pid, entry, waits.get(pid).copied(), now)).collect()
     }

@@ -92,7 +92,7 @@ impl Session {
     }
 
     fn rows_of_regions(&self, catalog: &CatalogSnapshot, shown: &RegionsShown) -> Result<Vec<Vec<Datum>>> {
-        let cluster = of_cluster(&*self.db.kv);
+        let cluster = of_cluster(&self.db.kv);
         let zones = |region: &str| list(cluster.get(region).into_iter().flatten());
         let databases = || catalog.databases.values().filter_map(|d| Some((d.name.as_str(), d.regions.as_ref()?)));
         let names = |those: &dyn Fn(&Regions) -> bool| list(databases().filter(|(_, regions)| those(regions)).map(|(name, _)| name));

@@ -152,7 +152,7 @@ impl Session {
             let mut logged = Vec::new();
             loop {
                 tokio::time::sleep(pause).await;
-                let blockers = Blockers::default().of(&*kv, pid).await;
+                let blockers = Blockers::default().of(&kv, pid).await;
                 if !blockers.is_empty() && blockers != logged {
                     let running_ms = started.elapsed().as_secs_f64() * 1e3;
                     log_running!(sessions, pid, blocked_by = ?blockers, running_ms, "still waiting for a lock");

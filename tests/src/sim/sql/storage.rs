@@ -116,7 +116,7 @@ async fn entries(txn: &mut Txn, index: &Index) -> Result<Vec<Key>, KvError> {
 /// The keys of a table's rows.
 pub(super) async fn row_keys(process: &Process, table: &str) -> Result<Vec<Key>, String> {
     let index = indexes(process).into_iter().find(|index| index.primary && index.table == table).ok_or(format!("there is no {table}"))?;
-    entries(&mut *process.kv.begin(TxnOptions::default()), &index).await.map_err(|error| format!("reading {table}: {error}"))
+    entries(&mut process.kv.begin(TxnOptions::default()), &index).await.map_err(|error| format!("reading {table}: {error}"))
 }
 
 /// Compares the number of entries of every index with the rows that it covers. This needs no plan that uses the index.

@@ -73,7 +73,7 @@ impl DdlRun<'_> {
                 StatisticsStatement::Drop { names, .. } => {
                     dropped(names.iter().filter_map(|name| self.named_in("pg_statistic_ext", None, name)))
                 }
-                _ => NamedObjects::default(),
+                StatisticsStatement::Create { .. } => NamedObjects::default(),
             },
             Ddl::Trigger(statement) => match &**statement {
                 TriggerStatement::Create(create) => altered(self.named_part("pg_trigger", &create.table, &create.name)),

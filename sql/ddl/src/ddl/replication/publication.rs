@@ -150,24 +150,19 @@ impl DdlRun<'_> {
         }
         let before = publication.clone();
         for member in members {
-            let (member, filter) = match member {
-                PublicationMember::Filtered(table, condition) => (&**table, Some(&**condition)),
-                _ => (member, None),
-            };
             match member {
-                PublicationMember::Table { name, only, columns } => {
+                PublicationMember::Table { name, only, columns, filter } => {
                     for relation in self.with_heirs_to_publish(name, *only)? {
                         let is_member = before.tables.contains_key(&relation.id);
                         let is_repeated = !is_member && publication.tables.contains_key(&relation.id);
                         self.change_published_table(publication, change, &relation, columns.as_deref(), is_member)?;
-                        self.change_row_filter(publication, change, &relation, filter, is_repeated)?;
+                        self.change_row_filter(publication, change, &relation, filter.as_deref(), is_repeated)?;
                     }
                 }
                 PublicationMember::Schema(name) => {
                     let schema = name.as_deref().map_or_else(|| self.creation_schema(), |name| self.schema_oid(name))?;
                     self.change_published_schema(publication, change, schema, before.schemas.contains(&schema))?;
                 }
-                _ => return Err(SqlError::internal("an unknown member of a publication")),
             }
         }
         Ok(())

@@ -254,7 +254,7 @@ proptest! {
                 assert_eq!(shown(&f.rows(there()).await), expected, "round {round}");
                 if writes && round == 1 && !stored.is_empty() {
                     let mut txn = f.kv.begin(Default::default());
-                    let (rows, _) = f.run_in(&mut *txn, false, there()).await.expect("reads");
+                    let (rows, _) = f.run_in(&mut txn, false, there()).await.expect("reads");
                     assert_eq!(shown(&rows), expected);
                     txn.commit().await.expect("commits");
                 }

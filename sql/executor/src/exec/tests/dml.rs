@@ -59,7 +59,7 @@ async fn unique_violations_name_constraint_and_key_blind_and_checked() {
                 f.run(insert).await.expect_err("a duplicate")
             } else {
                 let mut txn = f.kv.begin(TxnOptions::default());
-                f.run_in(&mut *txn, false, insert).await.expect_err("a duplicate")
+                f.run_in(&mut txn, false, insert).await.expect_err("a duplicate")
             };
             assert_eq!(error.code, SqlState::UNIQUE_VIOLATION, "{error}");
             assert_eq!(error.message, format!("duplicate key value violates unique constraint \"{constraint}\""));

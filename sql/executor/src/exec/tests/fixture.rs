@@ -223,7 +223,7 @@ impl Fixture {
         let operators = Some(Box::new(crate::exec::Operators { plan, root, state, begun: true, finished: None }));
         let execution = Execution { compiled, operators, affected: 0, done: false };
         let mut txn = self.kv.begin(TxnOptions::default());
-        Ok(self.execute(&mut *txn, true, execution).await?.0)
+        Ok(self.execute(&mut txn, true, execution).await?.0)
     }
 
     async fn execute(&self, txn: &mut Txn, autocommit: bool, mut execution: Execution) -> Result<(Vec<Vec<Datum>>, u64)> {
@@ -264,7 +264,7 @@ impl Fixture {
     /// Runs a plan in a transaction of its own.
     pub async fn run(&self, plan: Plan) -> Result<(Vec<Vec<Datum>>, u64)> {
         let mut txn = self.kv.begin(TxnOptions::default());
-        let result = self.run_in(&mut *txn, true, plan).await;
+        let result = self.run_in(&mut txn, true, plan).await;
         match result {
             Ok(rows) => {
                 txn.commit().await.map_err(|e| match &e {

@@ -105,14 +105,20 @@ pub(in crate::functions) const ENTRIES: &[Entry] = &[
         let subject = text(&x[0])?;
         Ok(Datum::Int4(places(subject, text(&x[1])?).first().map_or(0, |p| subject[..p.start].chars().count() as i32 + 1)))
     }),
-    s("citext_replace", |_, x| Ok(txt(split(text(&x[0])?, text(&x[1])?).join(text(&x[2])?)))),
+    s("citext_replace", |_, x| {
+        let (subject, from, to) = (text(&x[0])?, text(&x[1])?, text(&x[2])?);
+        Ok(txt(if from.is_empty() { subject.replace("", to) } else { split(subject, from).join(to) }))
+    }),
+    // Unlike that of `text`, it is NULL for a position without a field.
     s("citext_split_part", |_, x| {
-        let parts = split(text(&x[0])?, text(&x[1])?);
-        match crate::functions::args::i4(&x[2])? {
-            0 => Err(crate::functions::args::invalid("field position must not be zero")),
-            n if n > 0 => Ok(txt(parts.get(n as usize - 1).map_or("", String::as_str))),
-            n => Ok(txt(parts.iter().rev().nth(n.unsigned_abs() as usize - 1).map_or("", String::as_str))),
-        }
+        let (subject, separator) = (text(&x[0])?, text(&x[1])?);
+        let parts = if separator.is_empty() && !subject.is_empty() {
+            subject.chars().map(String::from).collect()
+        } else {
+            split(subject, separator)
+        };
+        let at = usize::try_from(crate::functions::args::i4(&x[2])?).ok().and_then(|position| position.checked_sub(1));
+        Ok(at.and_then(|at| parts.get(at)).map_or(Datum::Null, |part| txt(part.as_str())))
     }),
     s("citext_regexp_match", |_, x| regexp::first_match(&ignoring_case(x, 2)?)),
     regexp::set("citext_regexp_matches", |_, x, emit| regexp::all_matches(&ignoring_case(x, 2)?, emit)),

@@ -38,7 +38,7 @@ impl Roster {
             Request::Report(Topic::Databases) => self.database_report(),
             Request::Report(topic) => self.statistics.report(topic),
             Request::Reset(reset) => {
-                self.statistics.reset(reset, kv_micros(&*self.kv));
+                self.statistics.reset(reset, kv_micros(&self.kv));
                 if let Reset::Database(database) = reset
                     && let Some(counts) = self.transactions.lock().get(&database)
                 {

@@ -70,7 +70,7 @@ impl Session {
         for key in counters.keys() {
             match txn.kv.own_write(&key) {
                 Some(own) => states.extend(own.map(|row| CountState::decode(&row)).transpose()?),
-                None => stored.push(standing(&*kv, key)),
+                None => stored.push(standing(&kv, key)),
             }
         }
         states.extend(try_join_all(stored).await?.into_iter().filter_map(|standing| standing.state));

@@ -61,7 +61,7 @@ impl Poller<'_> {
 impl Session {
     /// Has `node` run a call, and gives its notices to the client. An error is one of the client's connection.
     pub(super) async fn exchange(&mut self, node: NodeId, call: Call, output: &mut ClientOutput<'_>) -> Result<Answer> {
-        let mut poller = Poller { kv: &*self.db.kv, node, id: call.id, cancel: &self.cancel, received: None };
+        let mut poller = Poller { kv: &self.db.kv, node, id: call.id, cancel: &self.cancel, received: None };
         let Some(request) = postcard::to_stdvec(&Request::Run(Box::new(call))).ok().filter(|request| request.len() <= BYTES_MAX) else {
             return Ok(Err(CallFailure::NotDelivered));
         };

@@ -53,8 +53,8 @@ impl ReplicationGauges {
 /// A disabled subscription has no job, so the metrics of jobs do not show its error.
 pub(super) async fn count_stopped_subscriptions(database: &Database) -> Result<()> {
     async fn has_failed(database: &Database, subscription: u32) -> Result<bool> {
-        let mut txn = reader(&*database.kv, Some(database.kv.follower_read_timestamp()));
-        Ok(state::read::<Failures>(&mut *txn, &subscription.to_be_bytes()).await?.is_some_and(|failures| failures.present.is_some()))
+        let mut txn = reader(&database.kv, Some(database.kv.follower_read_timestamp()));
+        Ok(state::read::<Failures>(&mut txn, &subscription.to_be_bytes()).await?.is_some_and(|failures| failures.present.is_some()))
     }
     let all = all_subscriptions(&database.catalog.latest());
     let disabled = all.iter().filter(|(_, subscription)| !subscription.is_enabled && subscription.disables_on_error);

@@ -28,7 +28,7 @@ pub(in crate::session) fn serve_jobs(database: &Arc<Database>, tasks: &TaskGroup
         database.jobs.register(kind, SqlHandler { database: Arc::downgrade(database), kind, is_incomplete: AtomicBool::new(false) });
     }
     let (database, group) = (database.clone(), tasks.clone());
-    tasks.spawn(async move { database.jobs.serve(&group, &database.catalog, &JobPeers(&*database.kv)).await });
+    tasks.spawn(async move { database.jobs.serve(&group, &database.catalog, &JobPeers(&database.kv)).await });
 }
 
 /// Records have replicas in every region, so an error must not quote the rows of a table that is confined to one.

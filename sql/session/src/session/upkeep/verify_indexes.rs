@@ -73,9 +73,9 @@ pub(super) async fn verify_all(database: &Arc<Database>, run: &Run, catalog: &Ca
 }
 
 /// Whether the index, or the body of a routine that it names, has a function or an operator that may take a regular expression,
-/// or parses a document, whose tags version 10 read differently.
+/// or parses a document, whose tags version 10 read differently, or may be `split_part` of `citext`.
 fn may_use_pattern(catalog: &CatalogSnapshot, relation: &RelationDescriptor, index: &IndexDescriptor) -> bool {
-    const SIGNS: &[&str] = &["regex", "substring", "similar", "~", "tsvector"];
+    const SIGNS: &[&str] = &["regex", "substring", "similar", "~", "tsvector", "split_part"];
     let has_sign = |text: &String| {
         let text = text.to_ascii_lowercase();
         SIGNS.iter().any(|sign| text.contains(sign))

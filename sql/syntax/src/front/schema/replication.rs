@@ -55,7 +55,7 @@ pub enum PublicationChange {
 /// What a publication lists.
 #[derive(Clone, Debug)]
 pub enum PublicationMember {
-    /// `TABLE [ONLY] name [(columns)]`
+    /// `TABLE [ONLY] name [(columns)] [WHERE (condition)]`
     Table {
         /// The table.
         name: ObjectName,
@@ -63,11 +63,11 @@ pub enum PublicationMember {
         only: bool,
         /// The column list.
         columns: Option<Vec<String>>,
+        /// The condition.
+        filter: Option<Box<Expr>>,
     },
     /// `TABLES IN SCHEMA name`; `None`: `CURRENT_SCHEMA`.
     Schema(Option<String>),
-    /// A `Table` with `WHERE (condition)`.
-    Filtered(Box<PublicationMember>, Box<Expr>),
 }
 
 /// What a statement does to a subscription.
@@ -182,8 +182,8 @@ fn table(r: &mut Reader<'_>) -> Result<PublicationMember> {
     let (only, name) = (r.accept(&["only"]), r.object_name()?);
     r.accept_token(&Token::Mul);
     let columns = (r.peek() == Some(&Token::LParen)).then(|| name_list(r)).transpose()?;
-    let table = PublicationMember::Table { name, only, columns };
-    Ok(if r.accept(&["where"]) { PublicationMember::Filtered(Box::new(table), parenthesised_expr(r)?) } else { table })
+    let filter = r.accept(&["where"]).then(|| parenthesised_expr(r)).transpose()?;
+    Ok(PublicationMember::Table { name, only, columns, filter })
 }
 
 fn subscription_change(r: &mut Reader<'_>) -> Result<SubscriptionChange> {

@@ -37,9 +37,9 @@ pub(in crate::session) fn subscription_fields() -> Arc<[Field]> {
 
 pub(in crate::session) async fn subscription_status(kv: &Kv, jobs: &Jobs, subscription: Oid) -> Result<SubscriptionStatus> {
     let (mut txn, name, mut status) = (reader(kv, None), subscription.to_be_bytes(), SubscriptionStatus::default());
-    status.position = state::read(&mut *txn, &name).await?;
-    status.tables = state::read(&mut *txn, &name).await?.unwrap_or_default();
-    status.failures = state::read(&mut *txn, &name).await?.unwrap_or_default();
+    status.position = state::read(&mut txn, &name).await?;
+    status.tables = state::read(&mut txn, &name).await?.unwrap_or_default();
+    status.failures = state::read(&mut txn, &name).await?.unwrap_or_default();
     status.pid = job_of(jobs, subscription).await?.filter(|job| job.state == State::Running).map(|job| job_pid(&job));
     Ok(status)
 }
@@ -145,7 +145,7 @@ impl Session {
         let (all, catalog) = (self.replication_definitions().await?.subscriptions, self.catalog().await?);
         sink.begin(&subscription_fields()).await?;
         for subscription in &all {
-            let mut status = subscription_status(&*self.db.kv, &self.db.jobs, subscription.id).await?;
+            let mut status = subscription_status(&self.db.kv, &self.db.jobs, subscription.id).await?;
             let is_paused = job_of(&self.db.jobs, subscription.id).await?.is_some_and(|job| job.is_paused);
             status.tables.retain(|table, _| catalog.relations.contains_key(table));
             let (tables, copied) = (status.tables.len(), status.tables.values().flatten().count());

@@ -104,16 +104,16 @@ impl Worker {
 
     /// Copies the tables that need it, and applies changes until something fails.
     async fn work(&mut self, session: &mut Option<Session>) -> Result<()> {
-        let (mut txn, name) = (reader(&*self.database.kv, None), self.subscription.id.to_be_bytes());
-        let Some(position): Option<Position> = state::read(&mut *txn, &name).await? else {
+        let (mut txn, name) = (reader(&self.database.kv, None), self.subscription.id.to_be_bytes());
+        let Some(position): Option<Position> = state::read(&mut txn, &name).await? else {
             let error = SqlError::new(
                 SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE,
                 "the subscription was restored from a backup, and has no position",
             );
             return Err(error.hint("Drop it, and create it again."));
         };
-        let mut tables: Tables = state::read(&mut *txn, &name).await?.unwrap_or_default();
-        let failures: Failures = state::read(&mut *txn, &name).await?.unwrap_or_default();
+        let mut tables: Tables = state::read(&mut txn, &name).await?.unwrap_or_default();
+        let failures: Failures = state::read(&mut txn, &name).await?.unwrap_or_default();
         drop(txn);
         if position.revision != self.subscription.revision {
             return Ok(());

@@ -111,7 +111,7 @@ impl Session {
         let tag = match command {
             Command::IdentifySystem => {
                 let (id, position) =
-                    (slots::system_identifier(&self.db).await?, Lsn(head(&*self.db.kv, None).await?.lsn.max(self.db.kv.now().as_raw())));
+                    (slots::system_identifier(&self.db).await?, Lsn(head(&self.db.kv, None).await?.lsn.max(self.db.kv.now().as_raw())));
                 let row = [text(id.to_string()), Datum::Int4(1), text(position.to_string()), text(&self.env.database)];
                 send_row(["systemid", "timeline", "xlogpos", "dbname"], row, sink).await?;
                 "IDENTIFY_SYSTEM"

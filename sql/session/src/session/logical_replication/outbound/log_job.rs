@@ -60,8 +60,8 @@ async fn order_forever(database: &Database, run: &Run) -> Result<()> {
 async fn maintain_forever(database: &Arc<Database>, pid: i32) -> Result<()> {
     let mut needed_before = 0;
     loop {
-        let log_head = head(&*database.kv, None).await?;
-        let slots = state::slots(&mut *reader(&*database.kv, None)).await?;
+        let log_head = head(&database.kv, None).await?;
+        let slots = state::slots(&mut reader(&database.kv, None)).await?;
         let (catalog, store) = (present_catalog(database).await?, database.kv.change_store());
         let limits = Limits {
             slot_bytes_max: retention::slot_bytes_max(&catalog),
@@ -89,7 +89,7 @@ async fn maintain_forever(database: &Arc<Database>, pid: i32) -> Result<()> {
 async fn clean_up_slots(database: &Database, catalog: &CatalogSnapshot, all: &BTreeMap<String, Slot>, pid: i32) -> Result<()> {
     for (name, slot) in all {
         if slots::is_temporary(name) {
-            if let Some(lock) = claim(&*database.kv, slots::lock_name(name), pid, LockWait::NoWait).await? {
+            if let Some(lock) = claim(&database.kv, slots::lock_name(name), pid, LockWait::NoWait).await? {
                 slots::remove_locked(database, name, &lock).await?;
             }
         } else if slot.start.is_some_and(|start| start.is_provisional)
@@ -104,7 +104,7 @@ async fn clean_up_slots(database: &Database, catalog: &CatalogSnapshot, all: &BT
 /// Gives the slots of an earlier release their start in the log. A connected consumer does that itself.
 async fn start_idle_slots(database: &Database, all: &BTreeMap<String, Slot>, pid: i32) -> Result<()> {
     for (name, _) in all.iter().filter(|(_, slot)| slot.start.is_none()) {
-        if let Some(lock) = claim(&*database.kv, slots::lock_name(name), pid, LockWait::NoWait).await?
+        if let Some(lock) = claim(&database.kv, slots::lock_name(name), pid, LockWait::NoWait).await?
             && let Some(slot) = slots::find(database, name).await?.filter(|slot| slot.start.is_none())
             && recorded_tables::present_definitions(database, slot.database).await?.recording.is_some()
         {
@@ -125,7 +125,7 @@ async fn update_recording(database: &Arc<Database>, catalog: &CatalogSnapshot, a
         }
         for name in definitions.recording.unwrap_or_default().into_keys() {
             if all.get(&name).is_none_or(|slot| slot.database != of)
-                && let Some(lock) = claim(&*database.kv, slots::lock_name(&name), pid, LockWait::NoWait).await?
+                && let Some(lock) = claim(&database.kv, slots::lock_name(&name), pid, LockWait::NoWait).await?
                 && slots::find(database, &name).await?.is_none_or(|slot| slot.database != of)
             {
                 slots::confirm_lock(&lock).await?;

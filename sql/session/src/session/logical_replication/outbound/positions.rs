@@ -40,14 +40,14 @@ pub(super) fn explain(error: SqlError) -> SqlError {
 
 /// The head of the change log, now or in the past. Its LSN is 0 before the log has begun.
 pub(super) async fn head(kv: &Kv, at: Option<Timestamp>) -> Result<Head> {
-    Ok(state::read(&mut *reader(kv, at), &[]).await?.unwrap_or_default())
+    Ok(state::read(&mut reader(kv, at), &[]).await?.unwrap_or_default())
 }
 
 /// Visits the transactions of the pages that end above `position`, until `visit` returns `false`.
 async fn scan_log(kv: &Kv, mut position: u64, mut visit: impl FnMut(&Transaction) -> bool) -> Result<()> {
     let mut txn = reader(kv, None);
     loop {
-        let transactions = log::pages_after(&mut *txn, position, 0).await?.concat();
+        let transactions = log::pages_after(&mut txn, position, 0).await?.concat();
         match transactions.last().filter(|_| transactions.iter().all(&mut visit)) {
             Some(last) => position = last.end(),
             None => return Ok(()),
@@ -87,7 +87,7 @@ async fn time_of_head(kv: &Kv, lsn: u64) -> Result<Timestamp> {
 
 /// The timestamps that stand for an LSN. The transactions above it have committed above the first, and those below it up to the second.
 pub(super) async fn times_of(kv: &Kv, lsn: u64) -> Result<(Timestamp, Timestamp)> {
-    let slots = state::slots(&mut *reader(kv, None)).await?;
+    let slots = state::slots(&mut reader(kv, None)).await?;
     if let Some(start) = slots.values().filter_map(|slot| slot.start).find(|start| start.lsn == lsn) {
         return Ok((start.snapshot, start.snapshot));
     }

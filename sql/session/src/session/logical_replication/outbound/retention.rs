@@ -69,8 +69,7 @@ mod tests {
 
     /// How many MiB the log keeps, and the slots that it gives up. Each slot is named by the MiB that it lags.
     fn kept(lags: &[u64], limits: Limits) -> (u64, Vec<String>) {
-        let mut head = Head::default();
-        head.lsn = FIRST_LSN + 1000 * MIB;
+        let head = Head { lsn: FIRST_LSN + 1000 * MIB, ..Head::default() };
         let slot = |lag: &u64| {
             let mut slot = Slot::default();
             (slot.confirmed, slot.start) = (head.lsn - lag * MIB, Some(LogStart::default()));

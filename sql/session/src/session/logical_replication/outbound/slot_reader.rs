@@ -44,7 +44,7 @@ impl SlotReader {
         consumer.check_publications(&output.selection)?;
         let (kv, (name, slot)) = (consumer.database.kv.clone(), slot.unzip());
         // A position of another cluster would skip changes without an error.
-        let end = if is_lsn(from) { head(&*kv, None).await?.lsn + MARK_BYTES } else { kv.now().plus(CLOCK_LEAD_MAX).as_raw() };
+        let end = if is_lsn(from) { head(&kv, None).await?.lsn + MARK_BYTES } else { kv.now().plus(CLOCK_LEAD_MAX).as_raw() };
         if from > end {
             return invalid(format!("position {} is in the future", Lsn(from)));
         }
@@ -53,7 +53,7 @@ impl SlotReader {
         reader.leave_log_unless_recorded().await?;
         let from = reader.in_log(from).await?;
         let needs_timestamp = is_lsn(from) && !is_lsn(reader.position) && reader.start.is_none_or(|start| from < start.lsn);
-        reader.position = reader.position.max(if needs_timestamp { position_after(times_of(&*kv, from).await?.0) } else { from });
+        reader.position = reader.position.max(if needs_timestamp { position_after(times_of(&kv, from).await?.0) } else { from });
         if !is_lsn(reader.position) {
             let (consumer, selection) = (reader.consumer.clone(), reader.output.selection.clone());
             reader.versions = Some(VersionReader::open(consumer, selection, consumed_at(reader.position)).await?);
@@ -94,8 +94,8 @@ impl SlotReader {
         if is_lsn(position) {
             // Afterwards the log has every transaction that can have a timestamp below the position's time.
             self.new_start().await?;
-            let after = if position == start.lsn { start.snapshot } else { times_of(&*database.kv, position).await?.0.max(start.snapshot) };
-            head(&*database.kv, Some(after)).await.map_err(explain)?;
+            let after = if position == start.lsn { start.snapshot } else { times_of(&database.kv, position).await?.0.max(start.snapshot) };
+            head(&database.kv, Some(after)).await.map_err(explain)?;
             position = position_after(after);
         }
         slots::edit(database, name, move |slot| (slot.confirmed, slot.start) = (position, None)).await?;
@@ -154,7 +154,7 @@ impl SlotReader {
         if let Some(versions) = &mut self.versions {
             let end = match start {
                 Some(start) => start.snapshot,
-                None if is_lsn(until) => times_of(&*database.kv, until).await?.1,
+                None if is_lsn(until) => times_of(&database.kv, until).await?.1,
                 None => consumed_at(until).min(database.kv.now()),
             };
             let end = self.start.map_or(end, |start| end.min(start.snapshot));

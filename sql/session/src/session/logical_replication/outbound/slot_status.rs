@@ -32,7 +32,7 @@ async fn lag_of(kv: &Kv, slot: &Slot, (log_head, read_at): (&Head, Timestamp)) -
         },
         None if slot.confirmed < log_head.trimmed.1 => return Ok(None),
         None => {
-            let page = log::pages_after(&mut *reader(kv, Some(read_at)), slot.confirmed, 1).await?.concat();
+            let page = log::pages_after(&mut reader(kv, Some(read_at)), slot.confirmed, 1).await?.concat();
             page.iter().find(|next| next.commit() >= slot.confirmed).map_or(read_at, |next| next.recorded.position)
         }
     };
@@ -42,7 +42,7 @@ async fn lag_of(kv: &Kv, slot: &Slot, (log_head, read_at): (&Head, Timestamp)) -
 /// The rows of `pg_replication_slots`.
 pub(in crate::session) async fn slot_statuses(kv: &Kv, catalog: &CatalogSnapshot) -> Result<Vec<SlotStatus>> {
     let (now, limit) = (kv.now(), super::retention::slot_bytes_max(catalog));
-    let mut slots = state::slots(&mut *reader(kv, Some(now))).await?;
+    let mut slots = state::slots(&mut reader(kv, Some(now))).await?;
     slots.retain(|name, _| !is_temporary(name));
     if slots.is_empty() {
         return Ok(Vec::new());
@@ -51,24 +51,27 @@ pub(in crate::session) async fn slot_statuses(kv: &Kv, catalog: &CatalogSnapshot
     let reads: Vec<_> = slots.values().map(|slot| lag_of(kv, slot, (&log_head, now))).collect();
     let lags = try_join_all(reads).await?;
     let status = |((name, slot), lag): ((String, Slot), Option<Duration>)| {
-        let mut status = SlotStatus::default();
-        // Debezium refuses to resume below this, and stores the LSN of a change that it has already confirmed.
-        status.restart = slot.start.map_or(slot.confirmed, |start| start.lsn.max(log_head.trimmed.0).min(slot.confirmed));
-        (status.pid, status.is_lost) = (claims.get(&lock_name(&name)).copied(), lag.is_none());
-        let held = slot.start.filter(|_| !status.is_lost).map(|start| log_head.lsn.saturating_sub(slot.confirmed.max(start.lsn)));
-        status.bytes_left = limit.zip(held).map(|(limit, held)| limit.cast_signed().saturating_sub_unsigned(held));
-        (status.name, status.slot) = (name, slot);
-        status
+        let held = slot.start.filter(|_| lag.is_some()).map(|start| log_head.lsn.saturating_sub(slot.confirmed.max(start.lsn)));
+        SlotStatus {
+            // Debezium refuses to resume below this, and stores the LSN of a change that it has already confirmed.
+            restart: slot.start.map_or(slot.confirmed, |start| start.lsn.max(log_head.trimmed.0).min(slot.confirmed)),
+            pid: claims.get(&lock_name(&name)).copied(),
+            is_lost: lag.is_none(),
+            bytes_left: limit.zip(held).map(|(limit, held)| limit.cast_signed().saturating_sub_unsigned(held)),
+            name,
+            slot,
+        }
     };
     Ok(slots.into_iter().zip(lags).map(status).collect())
 }
 
 /// Keeps a transaction open for each slot that needs versions, which holds back garbage collection up to `--snapshot-age-max`. Every node does, so any
 /// can serve the slot.
+#[expect(clippy::vec_box, reason = "`Kv::begin` returns boxes")]
 pub(in crate::session::logical_replication) async fn protect_slots(database: &Database, held: &mut Vec<Box<Txn>>) -> Result<()> {
     let (kv, catalog) = (&*database.kv, database.catalog.latest());
     let read_at = kv.follower_read_timestamp();
-    let mut slots = state::slots(&mut *reader(kv, Some(read_at))).await?;
+    let mut slots = state::slots(&mut reader(kv, Some(read_at))).await?;
     slots.retain(|_, slot| catalog.databases.contains_key(&slot.database));
     // The older ones end only after the newer ones have begun.
     *held = slots.values().filter_map(needs_versions_from).map(|at| reader(kv, Some(at.min(kv.now())))).collect();

@@ -62,10 +62,10 @@ pub(super) fn lock_name(slot: &str) -> Vec<u8> {
 
 /// Keeps other sessions from a slot, which need not exist.
 pub(super) async fn lock(database: &Database, name: &str, pid: i32, wait: LockWait) -> Result<ObjectLocks> {
-    if let Some(lock) = claim(&*database.kv, lock_name(name), pid, wait).await? {
+    if let Some(lock) = claim(&database.kv, lock_name(name), pid, wait).await? {
         return Ok(lock);
     }
-    let holder = claims(&*database.kv).await.get(&lock_name(name)).map(|pid| format!(" for PID {pid}")).unwrap_or_default();
+    let holder = claims(&database.kv).await.get(&lock_name(name)).map(|pid| format!(" for PID {pid}")).unwrap_or_default();
     Err(SqlError::new(SqlState::OBJECT_IN_USE, format!("replication slot \"{name}\" is active{holder}")))
 }
 
@@ -80,7 +80,7 @@ pub(super) async fn confirm_lock(lock: &ObjectLocks) -> Result<Option<LockCover>
 }
 
 pub(super) async fn find(database: &Database, name: &str) -> Result<Option<Slot>> {
-    state::read(&mut *reader(&*database.kv, None), name.as_bytes()).await
+    state::read(&mut reader(&database.kv, None), name.as_bytes()).await
 }
 
 /// Takes a slot for one session.

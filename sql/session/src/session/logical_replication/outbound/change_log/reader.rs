@@ -69,8 +69,8 @@ impl LogReader {
 
     /// Decodes the next pages. Returns whether that has reached `until` or the head.
     async fn advance(&mut self, until: u64) -> Result<bool> {
-        let mut txn = reader(&*self.consumer.database.kv, None);
-        let head: Head = state::read(&mut *txn, &[]).await?.unwrap_or_default();
+        let mut txn = reader(&self.consumer.database.kv, None);
+        let head: Head = state::read(&mut txn, &[]).await?.unwrap_or_default();
         let until = until.min(head.lsn);
         if self.position < head.trimmed.1 {
             return Err(trimmed());
@@ -78,7 +78,7 @@ impl LogReader {
         if self.position >= until {
             return Ok(true);
         }
-        let mut transactions: Vec<Transaction> = log::pages_after(&mut *txn, self.position, 0).await?.into_iter().flatten().collect();
+        let mut transactions: Vec<Transaction> = log::pages_after(&mut txn, self.position, 0).await?.into_iter().flatten().collect();
         drop(txn);
         let reached = transactions.last().map_or(until, |last| last.end().min(until));
         let (of, unsent) = (self.consumer.of, self.position..until);

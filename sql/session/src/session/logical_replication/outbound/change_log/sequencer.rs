@@ -57,7 +57,7 @@ async fn extend_to(database: &Database, position: Timestamp) -> Result<Head> {
 
 async fn round(database: &Database, wanted: Option<Timestamp>) -> Result<Head> {
     let (store, _turn) = (database.kv.change_store(), database.change_log_round.lock().await);
-    let before = head(&*database.kv, None).await?;
+    let before = head(&database.kv, None).await?;
     if wanted.is_some_and(|wanted| before.reached_at >= wanted) {
         return Ok(before);
     }
@@ -75,7 +75,7 @@ async fn round(database: &Database, wanted: Option<Timestamp>) -> Result<Head> {
 async fn with_ids(database: &Database, commits: Vec<RecordedCommit>) -> Result<Vec<Transaction>> {
     let labels = commits.iter().map(|commit| format::decode(&commit.label)).collect::<Result<Vec<Label>>>()?;
     let missing = labels.iter().filter(|(_, id)| id.is_none()).count();
-    let mut drawn = transaction_id::draw_many(&*database.kv, missing).await?.into_iter();
+    let mut drawn = transaction_id::draw_many(&database.kv, missing).await?.into_iter();
     let transaction = |(commit, (of, id)): (RecordedCommit, Label)| {
         Ok(Transaction::new(of, id.or_else(|| drawn.next()).ok_or_else(|| SqlError::internal("too few transaction IDs"))?, commit))
     };
@@ -119,7 +119,7 @@ pub(in crate::session) async fn current_position(database: &Database) -> Result<
 
 /// The position of the other kind, up to which a stream has the same transactions. `None`: it lies in the future, or there is no log.
 pub(in super::super) async fn translate(database: &Database, position: u64) -> Result<Option<u64>> {
-    let (kv, log_head) = (&*database.kv, head(&*database.kv, None).await?);
+    let (kv, log_head) = (&*database.kv, head(&database.kv, None).await?);
     match is_lsn(position) {
         true if position <= log_head.lsn => Ok(Some(position_after(times_of(kv, position).await?.1))),
         false if log_head.lsn > 0 && consumed_at(position) <= kv.now() => {
@@ -147,7 +147,7 @@ pub(in super::super) async fn start_at_snapshot(
     start.snapshot = take_snapshot.await?;
     kv.wait_past(start.snapshot).await;
     // This fails if the lock was lost meanwhile.
-    locks.commit(&mut *reader(kv, None)).await?;
+    locks.commit(&mut reader(kv, None)).await?;
     drop(locks);
     let after = extend_to(database, start.snapshot).await?;
     // One byte further, so that no head has this LSN.
@@ -164,7 +164,7 @@ pub(in super::super) async fn trim(database: &Database, consumed: u64) -> Result
     let expired = if kv.version().allows(Version::UNLIMITED_SLOT_AGE) { Timestamp::ZERO } else { kv.now().minus(store.retention()) };
     let mut position = head(kv, None).await?.trimmed.1;
     loop {
-        let mut pages = log::pages_after(&mut *reader(kv, None), position, 0).await?;
+        let mut pages = log::pages_after(&mut reader(kv, None), position, 0).await?;
         pages.retain(|page| page.last().is_some_and(|last| last.end() <= consumed || last.recorded.position < expired));
         let bounds: Vec<(u64, u64)> = pages.iter().filter_map(|page| Some((page.first()?.begin, page.last()?.end()))).collect();
         let Some(last) = bounds.last() else { return Ok(()) };

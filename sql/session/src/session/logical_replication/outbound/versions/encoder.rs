@@ -148,7 +148,7 @@ impl Encoder {
         if !has_references(row) {
             return Ok(row.clone());
         }
-        load_exported(key, row, wanted, &mut *reader(&*self.database.kv, Some(at)), &self.cancel).await
+        load_exported(key, row, wanted, &mut reader(&self.database.kv, Some(at)), &self.cancel).await
     }
 
     /// The `wanted` columns of a row that is valid `at` a time. The others are NULL.

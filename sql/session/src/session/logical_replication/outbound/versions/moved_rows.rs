@@ -185,7 +185,7 @@ impl<'s> MovedRows<'s> {
     async fn read(&self, side: usize, pairs: &[KeyPair]) -> Result<Vec<Got>> {
         let keys = pairs.iter().map(|pair| pair[side].clone()).filter(|key| !key.is_empty());
         let gets: Vec<Get> = keys.map(|key| Get { key, columns: Columns::All, lock: None }).collect();
-        Ok(reader(&*self.database.kv, Some(self.sides[side].at)).get(gets).await?)
+        Ok(reader(&self.database.kv, Some(self.sides[side].at)).get(gets).await?)
     }
 }
 

@@ -66,7 +66,7 @@ impl VersionReader {
 
     /// Sends all changes up to `until`, in windows that grow from `reach`.
     pub async fn read_until(&mut self, until: Timestamp, mut reach: Duration, encoder: &mut Encoder) -> Result<()> {
-        let _protection = reader(&*self.database.kv, Some(self.after));
+        let _protection = reader(&self.database.kv, Some(self.after));
         self.database.kv.wait_past(until).await;
         while self.after < until {
             let end = if until.since(self.after) > reach { self.after.plus(reach) } else { until };
@@ -85,7 +85,7 @@ impl VersionReader {
     /// Sends changes as they commit. Returns when it has caught up after `deadline`.
     pub async fn follow(&mut self, deadline: Instant, encoder: &mut Encoder, sent: &AtomicU64) -> Result<()> {
         let (mut next_report, mut reach) = (Instant::now(), Duration::MAX);
-        let mut _protection = reader(&*self.database.kv, Some(self.after));
+        let mut _protection = reader(&self.database.kv, Some(self.after));
         loop {
             let (started, now) = (Instant::now(), self.database.kv.now());
             let is_behind = now.since(self.after) > reach;
@@ -96,7 +96,7 @@ impl VersionReader {
                 reach = shorter;
                 continue;
             }
-            _protection = reader(&*self.database.kv, Some(until));
+            _protection = reader(&self.database.kv, Some(until));
             if encoder.out.has_frames() || started >= next_report {
                 encoder.out.put(&Frame::Keepalive(Lsn(position_after(until)), false));
                 encoder.out.flush().await?;

@@ -116,7 +116,7 @@ impl<'s> Window<'s> {
         (after, until): (Timestamp, Timestamp),
         is_wanted: &(dyn Fn(&Source) -> bool + Sync),
     ) -> Result<()> {
-        let (kv, mut before) = (&*self.database.kv, reader(&*self.database.kv, Some(after)));
+        let (kv, mut before) = (&*self.database.kv, reader(&self.database.kv, Some(after)));
         let first_place = self.sources.len();
         self.sources.extend(sources.all.iter().cloned());
         let place_of = |key: &[u8]| sources.place_of(key).filter(|at| is_wanted(&sources.all[*at])).map(|at| first_place + at);
@@ -124,7 +124,7 @@ impl<'s> Window<'s> {
         for spans in covering.chunks(SPANS_AT_ONCE) {
             let exports: Vec<Export> = spans.iter().map(|span| Export::new(span.clone(), until, Selection::Changes(after))).collect();
             for first in try_join_all(exports.iter().map(|export| kv.export(export))).await? {
-                self.add_span(first, &mut *before, &place_of).await?;
+                self.add_span(first, &mut before, &place_of).await?;
             }
         }
         Ok(())

@@ -17,7 +17,7 @@ impl Session {
         if Definitions::in_database(&self.db.catalog.latest(), self.database).recording.is_none() {
             return Err(refusal);
         }
-        let slots = state::slots(&mut *reader(&*self.db.kv, None)).await?;
+        let slots = state::slots(&mut reader(&self.db.kv, None)).await?;
         if slots.values().any(|slot| slot.database == self.database && slot.start.is_none()) { Err(refusal) } else { Ok(()) }
     }
 
