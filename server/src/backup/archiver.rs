@@ -75,7 +75,7 @@ impl Archiver<'_> {
 
     async fn can_continue(&self, target: &Target, base: LayerId, last: LayerId) -> Result<bool> {
         let (base_read, last_read) = tokio::join!(biased; Layer::read(target, base), Layer::read(target, last));
-        Ok(base_read.is_ok() && last_read.is_ok() && is_kept(&self.cluster.kv(), last.to).await?)
+        Ok(base_read.is_ok() && last_read.is_ok() && is_kept(self.cluster.kv(), last.to).await?)
     }
 
     /// Finds the base and the holes. Returns the layer that the next increment continues.
@@ -103,7 +103,7 @@ impl Archiver<'_> {
                 holes.entry(*reach).or_default().push(span);
             }
             for (from, spans) in holes {
-                if next.is_none() || is_kept(&self.cluster.kv(), from).await? {
+                if next.is_none() || is_kept(self.cluster.kv(), from).await? {
                     self.tenure.lock().holes.add(&spans.into_iter().collect(), from, to);
                 }
             }
@@ -202,7 +202,7 @@ impl Archiver<'_> {
     }
 
     async fn can_resume(&self, timeline: &Timeline, name: &CheckpointName, has_base: bool) -> Result<bool> {
-        if !is_kept(&self.cluster.kv(), name.layer.to).await? || name.read(&timeline.target).await?.is_none() {
+        if !is_kept(self.cluster.kv(), name.layer.to).await? || name.read(&timeline.target).await?.is_none() {
             return Ok(false);
         }
         if has_base {

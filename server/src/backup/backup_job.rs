@@ -74,7 +74,7 @@ pub(super) enum Owner {
 /// Writes a layer up to the present: an increment that continues `after`, or a full backup. Returns the line of the result.
 pub(super) async fn write(timeline: &Timeline, after: Option<Continuation>, owner: Owner, progress: &Progress) -> Result<String> {
     let (cluster, previous) = (&timeline.cluster, after.and_then(|after| after.previous));
-    let id = LayerId::new(after.map(|after| after.from), Millis::present(&cluster.kv()).await, cluster.random());
+    let id = LayerId::new(after.map(|after| after.from), Millis::present(cluster.kv()).await, cluster.random());
     let what = id.from.map_or_else(|| format!("full backup at {}", id.to), |from| format!("increment from {from} to {}", id.to));
     progress.begin("writing", None);
     if owner == Owner::User {
@@ -114,7 +114,7 @@ impl Handler for BackupJob {
             let timeline = &Timeline::open(&cluster, open(&cluster, &place).await?).await?;
             let backup = Backup { timeline, id, previous, run, is_resumed: true, progress };
             // The runner would repeat the error of a timestamp that is too old.
-            match is_kept(&cluster.kv(), id.from.unwrap_or(id.to)).await? || Layer::read(&timeline.target, id).await.is_ok() {
+            match is_kept(cluster.kv(), id.from.unwrap_or(id.to)).await? || Layer::read(&timeline.target, id).await.is_ok() {
                 true => backup.write().await.map(drop),
                 false => Err(not_now("the backup was interrupted for longer than --gc-ttl".into())),
             }

@@ -91,7 +91,7 @@ impl Backup<'_> {
     /// Returns the size of the layer's files.
     pub async fn write(&self) -> Result<u64> {
         let (Timeline { cluster, target, .. }, id) = (self.timeline, self.id);
-        let _protection = protect(&cluster.kv(), id.from.unwrap_or(id.to));
+        let _protection = protect(cluster.kv(), id.from.unwrap_or(id.to));
         if self.is_resumed && if_present(Layer::read(target, id).await)?.is_some() {
             return keep_listed_files(target, id).await;
         }

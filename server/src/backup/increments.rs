@@ -134,7 +134,7 @@ impl Increments<'_> {
                 let tenure = self.tenure.lock();
                 (tenure.holes.all(), tenure.unreachable.clone())
             };
-            let oldest = holes.keys().find(|hole| !hole.is_dropped).map(|hole| protect(&self.timeline.cluster.kv(), hole.from));
+            let oldest = holes.keys().find(|hole| !hole.is_dropped).map(|hole| protect(self.timeline.cluster.kv(), hole.from));
             drop(std::mem::replace(&mut protection, oldest));
             // The newest first: the leaseholders may still have their keys in memory.
             for (hole, spans) in holes.into_iter().rev() {
@@ -170,7 +170,7 @@ impl Increments<'_> {
     /// Returns whether the hole has become smaller.
     async fn backfill(&self, hole: Hole, spans: &SpanSet) -> Result<bool> {
         let cluster = &self.timeline.cluster;
-        if !is_kept(&cluster.kv(), hole.from).await? {
+        if !is_kept(cluster.kv(), hole.from).await? {
             return Ok(self.tenure.lock().give_up(hole, spans));
         }
         let (writer, mut remaining) = (self.begin(hole.from, hole.from, hole.to).await?, spans.clone());

@@ -171,7 +171,7 @@ impl Restore<'_, '_> {
     async fn write_rows(&mut self, run: &Run) -> Result<()> {
         let &mut Reader { cluster, target, progress, database, .. } = self.reader;
         progress.begin("moving the ranges of confined tables to their regions, which needs all their nodes", None);
-        meridian_txn::prepare(&cluster.kv(), &residency::confined_spans(self.placement_rows()), PLACEMENT_LIMIT).await?;
+        meridian_txn::prepare(cluster.kv(), &residency::confined_spans(self.placement_rows()), PLACEMENT_LIMIT).await?;
         progress.begin("splitting ranges", None);
         let borders = self.chosen.summary.borders.iter().filter(|border| self.scope.spans.contains(border));
         split_at_all(cluster, &borders.filter_map(|border| self.scope.key(border)).collect::<Vec<_>>()).await?;

@@ -68,7 +68,7 @@ pub fn start(database: &Arc<Database>, tasks: &TaskGroup) {
             follow_statistics(&database, &statistics_followed),
             vector_indexes::watch(&database, &statistics_followed),
             changes::watch(&database),
-            give_a_range(&database.kv()),
+            give_a_range(database.kv()),
             sweep(&database),
             super::forward::serve(database.clone())
         );
