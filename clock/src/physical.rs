@@ -59,7 +59,7 @@ pub struct ManualClock {
 
 impl ManualClock {
     /// A clock that stands at `unix_nanos` with error and skew zero. It must lie after 2024, the epoch of [`crate::Timestamp`].
-    pub fn new(unix_nanos: u64) -> Self {
+    pub(crate) fn new(unix_nanos: u64) -> Self {
         ManualClock {
             unix_nanos: AtomicU64::new(unix_nanos),
             skew_nanos: AtomicI64::new(0),
@@ -69,22 +69,22 @@ impl ManualClock {
     }
 
     /// Sets the time before skew; backwards too.
-    pub fn set(&self, unix_nanos: u64) {
+    pub(crate) fn set(&self, unix_nanos: u64) {
         self.unix_nanos.store(unix_nanos, Ordering::SeqCst);
     }
 
     /// Moves the time forward.
-    pub fn advance(&self, by: Duration) {
+    pub(crate) fn advance(&self, by: Duration) {
         self.unix_nanos.fetch_add(saturating_nanos(by), Ordering::SeqCst);
     }
 
     /// Reads `nanos` ahead of (or behind) the time that was set.
-    pub fn set_skew(&self, nanos: i64) {
+    pub(crate) fn set_skew(&self, nanos: i64) {
         self.skew_nanos.store(nanos, Ordering::SeqCst);
     }
 
     /// Declares this error bound; whether the skew keeps to it is the caller's choice.
-    pub fn set_error(&self, error: Duration) {
+    pub(crate) fn set_error(&self, error: Duration) {
         self.error_nanos.store(saturating_nanos(error), Ordering::SeqCst);
     }
 
@@ -150,7 +150,7 @@ impl SimulatedClock {
     }
 
     /// The present skew.
-    pub fn skew(&self) -> i64 {
+    pub(crate) fn skew(&self) -> i64 {
         self.skew_nanos.load(Ordering::SeqCst)
     }
 

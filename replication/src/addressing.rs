@@ -83,7 +83,7 @@ pub fn decode_descriptor(bytes: &[u8]) -> Result<RangeDescriptor, SystemError> {
 
 /// Publishes the descriptors of ranges this node leads, newest generation only, until acknowledged.
 #[derive(Debug, Default)]
-pub struct AddressPublisher {
+pub(crate) struct AddressPublisher {
     queue: Mutex<BTreeMap<RangeId, Arc<RangeDescriptor>>>,
     /// Taken from the queue, and not published yet.
     taken: std::sync::atomic::AtomicUsize,

@@ -69,7 +69,7 @@ impl ReplicaRole {
     }
 
     /// Whether the replica is there to stay: the others are parts of a change that is under way.
-    pub fn stands(self) -> bool {
+    pub(crate) fn stands(self) -> bool {
         matches!(self, ReplicaRole::Voter | ReplicaRole::NonVoter)
     }
 }

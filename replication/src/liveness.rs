@@ -85,11 +85,11 @@ const LOST_LATELY: Duration = Duration::from_secs(10);
 #[derive(Clone, Copy, Debug)]
 pub struct LivenessConfig {
     /// Between two messages to the same peer.
-    pub interval: Duration,
+    pub(crate) interval: Duration,
     /// How far ahead a promise reaches. A dead leader is replaced no sooner than this.
-    pub duration: Duration,
+    pub(crate) duration: Duration,
     /// A peer that was not heard of for this long gets no further promises.
-    pub suspect: Duration,
+    pub(crate) suspect: Duration,
 }
 
 impl Default for LivenessConfig {

@@ -42,11 +42,11 @@ pub(crate) struct IndexUsage {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoreUsage {
     /// The bytes of all replicas on the disk, approximately.
-    pub bytes: u64,
+    pub(crate) bytes: u64,
     /// Bytes that can be written before the store refuses writes; `None` if there is no known limit.
-    pub available: Option<u64>,
+    pub(crate) available: Option<u64>,
     /// Bytes that the store keeps free beyond those.
-    pub reserve: u64,
+    pub(crate) reserve: u64,
     /// Replicas by table, for tables with more than one.
     tables: BTreeMap<TablePrefix, u32>,
     /// The same by index. Which indexes are listed does not depend on leases, so moving a lease never changes what is known.
@@ -55,7 +55,7 @@ pub struct StoreUsage {
 
 impl StoreUsage {
     /// The usage of a store with these replicas, each given by its first key and its bytes, in key order.
-    pub fn of<'a>(replicas: impl IntoIterator<Item = (&'a [u8], u64)>, space: Option<DiskSpace>) -> Self {
+    pub(crate) fn of<'a>(replicas: impl IntoIterator<Item = (&'a [u8], u64)>, space: Option<DiskSpace>) -> Self {
         let (mut bytes, mut tables, mut indexes) = (0, Vec::new(), Vec::new());
         for (start, size) in replicas {
             bytes += size;

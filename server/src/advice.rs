@@ -36,7 +36,7 @@ pub fn after(error: &Error) -> Option<&'static str> {
 }
 
 /// Why a server could not be reached, and what to look at.
-pub fn unreached(error: &tokio_postgres::Error) -> String {
+pub(crate) fn unreached(error: &tokio_postgres::Error) -> String {
     let refused = |cause: &io::Error| cause.kind() == ErrorKind::ConnectionRefused;
     let refused = Chain::new(error).any(|cause| cause.downcast_ref::<io::Error>().is_some_and(refused));
     let look = if refused { ". Nobody listens there: does the node run, and is this its --listen address?" } else { "" };

@@ -38,7 +38,7 @@ const RETRY: Duration = Duration::from_secs(1);
 
 /// Where the lines go.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Target {
+pub(crate) enum Target {
     /// Among the node's own log lines.
     Stderr,
     /// A file, which is appended to.
@@ -68,7 +68,7 @@ pub struct AuditLog {
 
 /// An attempt to log in.
 #[derive(Clone, Debug)]
-pub struct Attempt {
+pub(crate) struct Attempt {
     pub user: String,
     pub database: String,
     pub address: String,
@@ -77,7 +77,7 @@ pub struct Attempt {
 
 impl AuditLog {
     /// Begins to write.
-    pub fn open(target: Target) -> Result<Arc<Self>> {
+    pub(crate) fn open(target: Target) -> Result<Arc<Self>> {
         let (entries, queue) = mpsc::channel(QUEUE);
         let writer = Writer { out: Out::open(&target)?, target, queue };
         std::thread::Builder::new().name("audit".into()).spawn(move || writer.run()).context("starting a thread for the audit log")?;
@@ -85,13 +85,13 @@ impl AuditLog {
     }
 
     /// Goes on in a new file, if somebody has moved the old one away.
-    pub async fn reopen(&self) {
+    pub(crate) async fn reopen(&self) {
         // Fails only when the writer is gone, and with it the process.
         let _ = self.entries.send(Entry::Reopen).await;
     }
 
     /// Notes how an attempt to log in has ended: with the method and the session, or the error.
-    pub async fn login(&self, who: &Attempt, outcome: Result<(&'static str, i32), &SqlError>) {
+    pub(crate) async fn login(&self, who: &Attempt, outcome: Result<(&'static str, i32), &SqlError>) {
         let mut event = json!({
             "event": "login", "user": clipped(&who.user, NAME_BYTES_MAX), "database": clipped(&who.database, NAME_BYTES_MAX),
             "address": who.address, "application": clipped(&who.application, NAME_BYTES_MAX),
@@ -108,7 +108,7 @@ impl AuditLog {
     }
 
     /// Figures.
-    pub fn metrics(&self) -> Vec<Metric> {
+    pub(crate) fn metrics(&self) -> Vec<Metric> {
         let (waiting, written) = (self.waiting.load(Ordering::Relaxed), self.written.load(Ordering::Relaxed));
         vec![
             Metric::gauge("audit_waiting", "Clients that wait until the audit log has their line.", waiting),

@@ -31,7 +31,7 @@ const TABLES: &str = "SELECT c.oid, c.oid::regclass::text FROM pg_class c JOIN p
 
 /// Flags of `meridian check`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct CheckOptions {
+pub(crate) struct CheckOptions {
     /// Connection URL, as for `meridian sql`. The role must be a superuser, or have EXECUTE on meridian_check and SELECT on the tables.
     #[arg(long)]
     pub url: Option<String>,
@@ -47,7 +47,7 @@ pub struct CheckOptions {
 }
 
 /// Runs the check. Returns whether every table was checked and had no findings.
-pub async fn run(options: &CheckOptions) -> Result<bool> {
+pub(crate) async fn run(options: &CheckOptions) -> Result<bool> {
     let gateway = options.url.as_deref().map_or_else(Gateway::of_environment, str::parse).map_err(|error| anyhow!("{error}"))?;
     let mut holder = connect(&gateway).await?;
     let held = holder.build_transaction().isolation_level(IsolationLevel::RepeatableRead).read_only(true).start().await?;

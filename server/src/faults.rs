@@ -20,7 +20,7 @@ use crate::node::Node;
 
 /// A physical clock that is off by so much.
 #[derive(Debug)]
-pub struct SkewedClock {
+pub(crate) struct SkewedClock {
     source: Arc<dyn PhysicalClock>,
     skew_nanos: Arc<AtomicI64>,
 }
@@ -49,7 +49,7 @@ impl PhysicalClock for SkewedClock {
 
 /// The knobs.
 #[derive(Clone)]
-pub struct Faults {
+pub(crate) struct Faults {
     /// Node to node.
     pub transport: Arc<GrpcTransport>,
     /// How far the clock is off.
@@ -59,7 +59,7 @@ pub struct Faults {
 }
 
 /// Whether a skew keeps to the declared bound: only then does the cluster promise anything.
-pub fn within(skew_nanos: i64, bound: Duration) -> bool {
+pub(crate) fn within(skew_nanos: i64, bound: Duration) -> bool {
     u128::from(skew_nanos.unsigned_abs()) <= bound.as_nanos()
 }
 

@@ -12,7 +12,7 @@ use meridian_storage::{ActiveVersion, Version};
 
 /// Asks the node that listens at `address` to found the cluster, over TLS if material is given. Tries until `limit` while the node is not up yet, or
 /// while no majority of its join addresses answers. `alone`: it needs no majority.
-pub async fn run(address: &str, limit: Duration, tls: Option<TlsPaths>, alone: bool) -> Result<()> {
+pub(crate) async fn run(address: &str, limit: Duration, tls: Option<TlsPaths>, alone: bool) -> Result<()> {
     let (transport, tasks) = client(tls).await?;
     let deadline = tokio::time::Instant::now() + limit;
     let outcome = loop {

@@ -30,7 +30,7 @@ const SESSIONS_MIN: u64 = 8;
 
 /// How many files each part of a node may open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FileBudget {
+pub(crate) struct FileBudget {
     /// The limit of the process.
     pub limit: u64,
     /// The store's open files.

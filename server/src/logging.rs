@@ -60,7 +60,7 @@ pub fn flush() {
 }
 
 /// The metrics of the log.
-pub fn metrics() -> Vec<Metric> {
+pub(crate) fn metrics() -> Vec<Metric> {
     let dropped = QUEUE.get().map_or(0, |queue| queue.state.lock().dropped);
     vec![Metric::counter("log_dropped_lines_total", "Log lines dropped because the reader of standard error did not keep up.", dropped)]
 }

@@ -173,22 +173,22 @@ impl Node {
     }
 
     /// This node.
-    pub fn id(&self) -> NodeId {
+    pub(crate) fn id(&self) -> NodeId {
         self.identity.node
     }
 
     /// The state of the ranges whose lease this node holds.
-    pub fn placement(&self) -> PlacementStatus {
+    pub(crate) fn placement(&self) -> PlacementStatus {
         self.queue.status()
     }
 
     /// How many leases this node has given to where most of their requests come from.
-    pub fn leases_followed(&self) -> u64 {
+    pub(crate) fn leases_followed(&self) -> u64 {
         self.queue.leases_followed()
     }
 
     /// How many ranges this node has split because of their load.
-    pub fn ranges_halved(&self) -> u64 {
+    pub(crate) fn ranges_halved(&self) -> u64 {
         self.queue.ranges_halved()
     }
 

@@ -23,7 +23,7 @@ const FIRST_ANSWER_LIMIT: Duration = Duration::from_secs(15);
 
 /// What can be done with nodes.
 #[derive(clap::Subcommand, Debug)]
-pub enum NodeCommand {
+pub(crate) enum NodeCommand {
     /// Lists the nodes with their locality, status and replicas. Without a majority, it shows what the contacted node knows.
     List {
         #[command(flatten)]
@@ -63,7 +63,7 @@ pub enum NodeCommand {
 }
 
 /// Carries out a command.
-pub async fn run(command: NodeCommand) -> Result<()> {
+pub(crate) async fn run(command: NodeCommand) -> Result<()> {
     let ids = |nodes: Vec<u32>| nodes.into_iter().map(NodeId).collect::<Vec<_>>();
     let (asked, order, nodes) = match command {
         NodeCommand::List { asked, all } => {

@@ -12,7 +12,7 @@ use meridian_sql::session::settings::{ADVICE, Kind, PRESETS, REPORTING, SETTINGS
 
 /// What can be printed.
 #[derive(Clone, Debug, clap::Subcommand)]
-pub enum ReferenceCommand {
+pub(crate) enum ReferenceCommand {
     /// Prints the reference of all commands, flags and settings, in Markdown.
     Page,
     /// Prints the page on SQL compatibility: supported features, limits, and differences from PostgreSQL.
@@ -32,7 +32,7 @@ pub enum ReferenceCommand {
 }
 
 /// Prints or writes what is asked for. `cli`: the binary's commands.
-pub fn run(what: &ReferenceCommand, cli: Command) -> Result<()> {
+pub(crate) fn run(what: &ReferenceCommand, cli: Command) -> Result<()> {
     match what {
         ReferenceCommand::Page => print!("{}", page(cli)),
         ReferenceCommand::Sql => print!("{}", meridian_sql::manual::page()),
@@ -52,7 +52,7 @@ fn man(cli: Command, dir: &Path) -> Result<()> {
 }
 
 /// The whole reference.
-pub fn page(mut cli: Command) -> String {
+pub(crate) fn page(mut cli: Command) -> String {
     cli.build();
     let mut out = String::from(
         "# Commands, flags and settings\n\n\

@@ -34,7 +34,7 @@ pub struct Keys {
 }
 
 /// What connections begin with.
-pub struct Material {
+pub(crate) struct Material {
     acceptor: TlsAcceptor,
     /// The same with the application protocol of PostgreSQL.
     sql_acceptor: TlsAcceptor,
@@ -47,13 +47,13 @@ pub struct Material {
 
 impl Keys {
     /// Reads a directory.
-    pub fn read(dir: &Path) -> Result<Arc<Self>> {
+    pub(crate) fn read(dir: &Path) -> Result<Arc<Self>> {
         let now = RwLock::new(Arc::new(Files::read(dir)?.material()?));
         Ok(Arc::new(Keys { dir: dir.to_owned(), now }))
     }
 
     /// Reads the files again; whether they have changed. After an error the old ones stay in use.
-    pub fn renew(&self) -> Result<bool> {
+    pub(crate) fn renew(&self) -> Result<bool> {
         let files = Files::read(&self.dir)?;
         if files.digest() == self.now().digest {
             return Ok(false);
@@ -63,12 +63,12 @@ impl Keys {
     }
 
     /// What holds for a connection that begins now.
-    pub fn now(&self) -> Arc<Material> {
+    pub(crate) fn now(&self) -> Arc<Material> {
         self.now.read().clone()
     }
 
     /// When the certificates end.
-    pub fn metrics(&self) -> Vec<Metric> {
+    pub(crate) fn metrics(&self) -> Vec<Metric> {
         let material = self.now();
         let help = "Seconds until a certificate ends; 0: it has.";
         let gauge = |whose, ends| Metric {

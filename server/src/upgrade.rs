@@ -9,7 +9,7 @@ use meridian_replication::registry::{self, UpgradeStatus};
 
 /// What `upgrade` can do.
 #[derive(clap::Subcommand, Debug)]
-pub enum UpgradeCommand {
+pub(crate) enum UpgradeCommand {
     /// Shows the cluster's active version, and what blocks the next one.
     Status(Asked),
     /// Activates the features of the newer release. After that, no node can be downgraded.
@@ -24,7 +24,7 @@ pub enum UpgradeCommand {
 
 /// The node that is asked.
 #[derive(clap::Args, Debug)]
-pub struct Asked {
+pub(crate) struct Asked {
     /// Node-to-node address of any node.
     #[arg(long)]
     pub host: String,
@@ -34,7 +34,7 @@ pub struct Asked {
 }
 
 /// Carries out a command.
-pub async fn run(command: UpgradeCommand) -> Result<()> {
+pub(crate) async fn run(command: UpgradeCommand) -> Result<()> {
     let (asked, finish, without) = match command {
         UpgradeCommand::Status(asked) => (asked, false, vec![]),
         UpgradeCommand::Finish { asked, without } => (asked, true, without.into_iter().map(NodeId).collect()),

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 /// `address`: host and port. `certs`: the certificates directory of a secure node. Root logs in with the certificate there, if there is one, else with a password.
-pub fn of_root(address: &str, certs: Option<&Path>) -> String {
+pub(crate) fn of_root(address: &str, certs: Option<&Path>) -> String {
     let url = format!("postgresql://root@{address}/defaultdb");
     let Some(dir) = certs else { return url + "?sslmode=disable" };
     let file = |name: &str| escaped(&dir.join(name));

@@ -27,9 +27,9 @@ use crate::version::Version;
 )]
 pub struct TooEarly {
     /// The cluster's active version.
-    pub active: Version,
+    pub(crate) active: Version,
     /// Since which version the field exists.
-    pub needed: Version,
+    pub(crate) needed: Version,
 }
 
 /// A value being written.

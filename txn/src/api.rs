@@ -66,7 +66,7 @@ pub struct TxnOptions {
 }
 
 /// The cluster version from which leaseholders check locks at the commit (R1), release them by span and list them.
-pub const LOCK_CHECKS: Version = Version::GATEWAY_LEASES;
+pub(crate) const LOCK_CHECKS: Version = Version::GATEWAY_LEASES;
 
 /// The row-lock strengths of PostgreSQL, weakest first, with its compatibility table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -316,13 +316,13 @@ pub struct Trips {
 impl Trips {
     /// These, and then those.
     #[must_use]
-    pub fn and(self, next: Trips) -> Trips {
+    pub(crate) fn and(self, next: Trips) -> Trips {
         Trips { nodes: self.nodes + next.nodes, regions: self.regions + next.regions }
     }
 
     /// Both at the same time.
     #[must_use]
-    pub fn beside(self, other: Trips) -> Trips {
+    pub(crate) fn beside(self, other: Trips) -> Trips {
         Trips { nodes: self.nodes.max(other.nodes), regions: self.regions.max(other.regions) }
     }
 
@@ -347,7 +347,7 @@ pub struct TxnStats {
     /// What it has waited for on the way, its commit included.
     pub trips: Trips,
     /// Times that its commit has waited until something was replicated.
-    pub replications: u32,
+    pub(crate) replications: u32,
 }
 
 /// What can be read off an attempt id: the node that runs the transaction, and when it began.
@@ -390,7 +390,7 @@ pub struct LockInfo {
     /// Held rather than waited for.
     pub granted: bool,
     /// The attempts that a waiter waits for.
-    pub waits_for: Vec<AttemptId>,
+    pub(crate) waits_for: Vec<AttemptId>,
     /// Their sessions, as far as known.
     pub blocked_by: Vec<SessionId>,
 }

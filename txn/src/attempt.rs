@@ -15,7 +15,7 @@ use meridian_replication::api::NodeId;
 use meridian_storage::mvcc::AttemptId;
 
 /// No transaction: requests of the system itself (recovery, resolution, range lookups) carry it.
-pub const NOBODY: AttemptId = AttemptId(0);
+pub(crate) const NOBODY: AttemptId = AttemptId(0);
 
 /// The bit of the counter that marks an attempt that locks its plain reads.
 pub(crate) const LOCKS_READS: u32 = 1 << 31;
@@ -29,7 +29,7 @@ pub(crate) fn locks_reads(attempt: AttemptId) -> bool {
 }
 
 /// A new id. `counter` must not repeat on `node` within one reading of the clock.
-pub fn make(node: NodeId, started: Timestamp, counter: u32) -> AttemptId {
+pub(crate) fn make(node: NodeId, started: Timestamp, counter: u32) -> AttemptId {
     AttemptId((u128::from(node.0) << 96) | (u128::from(started.as_raw()) << 32) | u128::from(counter))
 }
 
@@ -39,7 +39,7 @@ pub fn coordinator(attempt: AttemptId) -> NodeId {
 }
 
 /// When its transaction began first.
-pub fn started(attempt: AttemptId) -> Timestamp {
+pub(crate) fn started(attempt: AttemptId) -> Timestamp {
     Timestamp::from_raw((attempt.0 >> 32) as u64)
 }
 

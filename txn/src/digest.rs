@@ -33,7 +33,7 @@ pub(crate) const UNTOUCHED: Digest = Digest::MAX;
 
 /// An incremental digest.
 #[derive(Clone, Debug)]
-pub struct Hasher {
+pub(crate) struct Hasher {
     a: u64,
     b: u64,
 }
@@ -128,7 +128,7 @@ fn column(value: &ColumnValue<'_>) -> Digest {
 }
 
 /// The digest of a point read.
-pub fn point(value: Option<&Bytes>, columns: &Columns) -> Digest {
+pub(crate) fn point(value: Option<&Bytes>, columns: &Columns) -> Digest {
     let mut hasher = Hasher::default();
     match value {
         None => hasher.word(0),

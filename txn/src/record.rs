@@ -22,7 +22,7 @@ pub(crate) const LARGE_RECORD_KEPT: std::time::Duration = std::time::Duration::f
 
 /// Where a transaction stands.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Status {
+pub(crate) enum Status {
     /// Running.
     Pending,
     /// Committed at `at` if every one of `keys` holds an intent of the attempt at or below `at` (parallel commit).
@@ -37,7 +37,7 @@ pub enum Status {
 
 /// A transaction record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Record {
+pub(crate) struct Record {
     /// Where it stands.
     pub status: Status,
     /// C7: may not commit below this; raised by readers that pushed it.

@@ -27,7 +27,7 @@ pub type VersionId = (Timestamp, AttemptId);
 
 /// The attempt that sends a request, and its snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Header {
+pub(crate) struct Header {
     /// The attempt; `attempt::NOBODY` for the system itself.
     pub attempt: AttemptId,
     /// Its snapshot.
@@ -46,7 +46,7 @@ impl Header {
 
 /// One request to one range.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Batch {
+pub(crate) struct Batch {
     /// Which range the sender believes in charge.
     pub range: RangeId,
     /// The attempt and its snapshot.
@@ -61,40 +61,40 @@ pub struct Batch {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct PointGet {
     /// The key.
-    pub key: Key,
+    pub(crate) key: Key,
     /// Lock it and read its newest version.
-    pub lock: Option<Locking>,
+    pub(crate) lock: Option<Locking>,
 }
 
 /// One page of one range.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RangeScan {
     /// The part of the scan that lies in this range.
-    pub span: Span,
+    pub(crate) span: Span,
     /// Which way.
-    pub direction: Direction,
+    pub(crate) direction: Direction,
     /// What the digest covers when there is no program.
-    pub columns: Columns,
+    pub(crate) columns: Columns,
     /// Output rows at most (0: no limit).
-    pub limit_rows: u64,
+    pub(crate) limit_rows: u64,
     /// Output bytes at most, about.
-    pub limit_bytes: u64,
+    pub(crate) limit_bytes: u64,
     /// Filters, projects, aggregates.
-    pub program: Option<Bytes>,
+    pub(crate) program: Option<Bytes>,
     /// Lock what comes out.
-    pub lock: Option<Locking>,
+    pub(crate) lock: Option<Locking>,
     /// A locking scan of the header's snapshot instead of the newest versions (REPEATABLE READ): a row that has a newer one is a conflict.
-    pub snapshot: bool,
+    pub(crate) snapshot: bool,
     /// The read will be validated: what comes out is digested. Else the digest means nothing.
-    pub recorded: bool,
+    pub(crate) recorded: bool,
     /// The sender takes a program's output as it is, and not as bytes. Lost when the request leaves the node.
     #[serde(skip)]
-    pub takes_over: bool,
+    pub(crate) takes_over: bool,
 }
 
 /// A point read to validate.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct PointRead {
+pub(crate) struct PointRead {
     /// The key.
     pub key: Key,
     /// The version seen; `None` if there was none.
@@ -109,7 +109,7 @@ pub struct PointRead {
 
 /// A span read to validate: the same scan must give the same digest.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct SpanRead {
+pub(crate) struct SpanRead {
     /// Exactly the stretch that was read.
     pub span: Span,
     /// Which way.
@@ -128,14 +128,14 @@ pub struct SpanRead {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Reads {
     /// Point reads.
-    pub points: Vec<PointRead>,
+    pub(crate) points: Vec<PointRead>,
     /// Span reads.
-    pub spans: Vec<SpanRead>,
+    pub(crate) spans: Vec<SpanRead>,
 }
 
 impl Reads {
     /// Whether there are none.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.points.is_empty() && self.spans.is_empty()
     }
 
@@ -207,7 +207,7 @@ pub enum Landing {
 
 impl Landing {
     /// The lock that such a write needs if its transaction holds none.
-    pub fn lock(&self) -> Locking {
+    pub(crate) fn lock(&self) -> Locking {
         match self {
             // A statement that has to wait does so with a lock of its own, where it can be stopped.
             Landing::Unlocked(_) | Landing::Absent => Locking { wait: LockWait::NoWait, ..LANDING_LOCK },
@@ -219,13 +219,13 @@ impl Landing {
 /// Writes of rows that were read without locks, at the header's timestamp.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct PageWrite {
-    pub anchor: Key,
+    pub(crate) anchor: Key,
     /// All that was read.
-    pub span: Span,
+    pub(crate) span: Span,
     /// The sequence number of all writes.
-    pub seq: u64,
+    pub(crate) seq: u64,
     /// Ascending by key.
-    pub writes: Vec<(Key, Option<Bytes>)>,
+    pub(crate) writes: Vec<(Key, Option<Bytes>)>,
 }
 
 /// A write about to land.
@@ -243,29 +243,29 @@ pub struct Write {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Sequenced {
     /// Its place among the writes of its transaction, from 1.
-    pub seq: u64,
+    pub(crate) seq: u64,
     /// The lock that its intent stands for.
-    pub strength: LockStrength,
+    pub(crate) strength: LockStrength,
     /// Earlier writes of the key that a statement or a savepoint may still need, with their sequence numbers.
-    pub history: Vec<(u64, Option<Bytes>)>,
+    pub(crate) history: Vec<(u64, Option<Bytes>)>,
 }
 
 /// The lock of a row that is to become a lock-only intent.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SpilledLock {
     /// The row's key.
-    pub key: Key,
+    pub(crate) key: Key,
     /// The version that was read under the lock.
-    pub version: VersionId,
+    pub(crate) version: VersionId,
     /// How strong it is.
-    pub strength: LockStrength,
+    pub(crate) strength: LockStrength,
     /// The hint that it was granted with (R1).
-    pub granted: Timestamp,
+    pub(crate) granted: Timestamp,
 }
 
 /// A write that a transaction has spilled.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct SpilledRow {
+pub(crate) struct SpilledRow {
     /// The key.
     pub key: Key,
     /// `None`: a delete.
@@ -278,7 +278,7 @@ pub struct SpilledRow {
 
 /// The answer to [`Request::GetSpilled`] and [`Request::ScanSpilled`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct SpilledPage {
+pub(crate) struct SpilledPage {
     /// The writes that were found.
     pub rows: Vec<SpilledRow>,
     /// What is left of the span.
@@ -291,9 +291,9 @@ pub struct SpilledPage {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Attachment {
     /// Pieces at keys that the request writes.
-    pub pieces: Vec<(PieceId, Bytes)>,
+    pub(crate) pieces: Vec<(PieceId, Bytes)>,
     /// The anchor, the label and the chunks, if the request can commit or stage the transaction.
-    pub entry: Option<(Key, Bytes, Vec<ChangeChunk>)>,
+    pub(crate) entry: Option<(Key, Bytes, Vec<ChangeChunk>)>,
 }
 
 /// A request.
@@ -441,7 +441,7 @@ impl Request {
 
 /// The answer to a [`PointGet`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct PointReply {
+pub(crate) struct PointReply {
     /// The value.
     pub value: Option<Bytes>,
     /// Which version, tombstones included (C10).
@@ -454,7 +454,7 @@ pub struct PointReply {
 
 /// A row that a locking scan locked.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct LockedRow {
+pub(crate) struct LockedRow {
     /// Its key.
     pub key: Key,
     /// Its newest version.
@@ -465,7 +465,7 @@ pub struct LockedRow {
 
 /// The answer to a [`RangeScan`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct ScanReply {
+pub(crate) struct ScanReply {
     /// Output rows.
     pub rows: Vec<(Key, Bytes)>,
     /// What is left of the span that was asked for.
@@ -502,7 +502,7 @@ pub enum Fate {
 
 /// The answer to [`Request::Count`].
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub struct Counted {
+pub(crate) struct Counted {
     /// The numbers; `None`: the counter is at its end.
     pub numbers: Option<Numbers>,
     /// C10: what the answer depends on.
@@ -522,7 +522,7 @@ pub struct Standing {
 
 /// The answer to a [`Request`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum Response {
+pub(crate) enum Response {
     /// To `Get`, in order.
     Points(Vec<PointReply>),
     /// To `Scan`.
@@ -573,7 +573,7 @@ pub enum Response {
 
 /// Why a range did not do as asked.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum Refusal {
+pub(crate) enum Refusal {
     /// Go elsewhere.
     NotLeaseholder(NotLeaseholder),
     /// The keys are not (all) in this range any more; these ranges are nearby.
@@ -613,7 +613,7 @@ pub(crate) fn storage_error(error: meridian_storage::StorageError) -> KvError {
 
 /// What a node says to a node about transactions.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum NodeMessage {
+pub(crate) enum NodeMessage {
     /// To the waiter's coordinator: `waiter` waits for `holders` on `key`.
     Waiting { waiter: AttemptId, holders: Vec<AttemptId>, key: Key },
     /// To the coordinator of the last of `path`: each waits for the next. Found to be a circle, the youngest dies.
@@ -626,7 +626,7 @@ pub enum NodeMessage {
 
 /// All that travels over `Service::Kv`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum Envelope {
+pub(crate) enum Envelope {
     /// To a range; answered with `Result<Response, Refusal>`.
     Batch(Batch),
     /// To a node; one-way.
@@ -665,7 +665,7 @@ pub enum Envelope {
 
 /// The outcome of [`Envelope::DelegatedCommit`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum Delegated {
+pub(crate) enum Delegated {
     /// The reads are valid, and `newest` is the newest version compared. The writes have these answers.
     Written { newest: Timestamp, answers: Vec<Response> },
     /// A request has failed.
@@ -676,7 +676,7 @@ pub enum Delegated {
 
 /// The outcome of [`Envelope::RelayCall`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum Relayed {
+pub(crate) enum Relayed {
     Answer(Vec<u8>),
     /// The request certainly did not arrive.
     NotDelivered,

@@ -148,7 +148,7 @@ fn median(values: &[f64]) -> Option<f64> {
 
 /// A comparison, read.
 #[derive(Debug, Default)]
-pub struct Comparison {
+pub(crate) struct Comparison {
     works: Vec<Work>,
     failures: Vec<String>,
     notes: Vec<String>,

@@ -7,7 +7,7 @@ use crate::svg::{Series, escape};
 const COLOURS: [&str; 10] = ["#2563eb", "#dc2626", "#16a34a", "#d97706", "#7c3aed", "#0891b2", "#be185d", "#4d7c0f", "#78350f", "#475569"];
 
 /// One of several plots over the same categories.
-pub struct Panel {
+pub(crate) struct Panel {
     /// What it shows.
     pub title: String,
     /// The points lie at the categories' numbers, from 0; values that are not above 0 are left out.
@@ -24,7 +24,7 @@ const KEY_LINE: f64 = 21.0;
 
 /// Panels side by side with one logarithmic vertical axis and one key below. `mark`: what the marks mean. The points of the lines stand a little apart,
 /// so that lines that coincide can be told.
-pub fn panels(panels: &[Panel], categories: &[String], across: &str, up: &str, mark: &str) -> String {
+pub(crate) fn panels(panels: &[Panel], categories: &[String], across: &str, up: &str, mark: &str) -> String {
     let values = || panels.iter().flat_map(|p| p.series.iter().flat_map(|s| s.points.iter().map(|p| p.1))).filter(|v| *v > 0.0);
     let (low, high) = values().fold((f64::MAX, 1.0), |(a, b): (f64, f64), v| (a.min(v), b.max(v)));
     let axis = Axis { low: low.min(1.0).log10().floor(), high: high.log10().ceil(), top: 50.0, bottom: PANEL_HEIGHT - 50.0 };

@@ -16,7 +16,7 @@ border-bottom:1px solid #e5e7eb;font-variant-numeric:tabular-nums}td:first-child
 .bad{color:#b91c1c}.note{color:#6b7280}";
 
 /// The page of these runs; each comes with the name of its file.
-pub fn page(runs: &[(String, Outcome)]) -> String {
+pub(crate) fn page(runs: &[(String, Outcome)]) -> String {
     let names: BTreeSet<&str> = runs.iter().map(|(_, run)| run.workload.as_str()).collect();
     let title = escape(&names.into_iter().collect::<Vec<_>>().join(", "));
     let mut out =

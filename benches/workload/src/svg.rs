@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 const COLOURS: [&str; 6] = ["#2563eb", "#dc2626", "#16a34a", "#d97706", "#7c3aed", "#0891b2"];
 
 /// A line to draw.
-pub struct Series {
+pub(crate) struct Series {
     /// What the key calls it.
     pub name: String,
     /// Across and up.
@@ -13,7 +13,7 @@ pub struct Series {
 }
 
 /// A bar to draw.
-pub struct Bar {
+pub(crate) struct Bar {
     /// What stands on its left.
     pub name: String,
     /// How long it is; 1 is where the middle line is.
@@ -23,7 +23,7 @@ pub struct Bar {
 }
 
 /// Text for HTML and SVG.
-pub fn escape(text: &str) -> String {
+pub(crate) fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }
 
@@ -31,7 +31,7 @@ const WIDTH: f64 = 960.0;
 const HEIGHT: f64 = 320.0;
 
 /// Where numbers stand on an axis, and how they are written.
-pub struct Ticks(Vec<(f64, String)>);
+pub(crate) struct Ticks(Vec<(f64, String)>);
 
 impl Ticks {
     /// These names, at 0, 1, 2, …
@@ -65,7 +65,7 @@ impl Ticks {
 }
 
 /// Lines over a common grid, with a key below. `log`: the vertical axis is logarithmic.
-pub fn plot(series: &[Series], ticks: &Ticks, across: &str, up: &str, log: bool) -> String {
+pub(crate) fn plot(series: &[Series], ticks: &Ticks, across: &str, up: &str, log: bool) -> String {
     let heights = || series.iter().flat_map(|s| &s.points).map(|p| p.1);
     let (low, high) = heights().fold((f64::MAX, 0.0), |(low, high): (f64, f64), y| (low.min(y), high.max(y)));
     let levels = if log { Ticks::powers(low.min(1.0), high.max(1.0)) } else { Ticks::round(high.max(1.0)) };

@@ -38,7 +38,7 @@ pub struct TraceParent {
     /// The caller's span.
     pub context: SpanContext,
     /// Whether the caller records this trace.
-    pub sampled: bool,
+    pub(crate) sampled: bool,
 }
 
 impl TraceParent {

@@ -43,7 +43,7 @@ const COPY: u64 = 512;
 
 /// The requests to one range lately, by gateway.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Demand(pub BTreeMap<NodeId, u64>);
+pub(crate) struct Demand(pub BTreeMap<NodeId, u64>);
 
 impl Demand {
     /// Requests a second.
@@ -59,7 +59,7 @@ fn per_second(lately: f64) -> u64 {
 
 /// How many requests come from elsewhere, for a lease at some node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Afar {
+pub(crate) struct Afar {
     /// From other regions.
     pub regions: u64,
     /// From other nodes, of whatever region.

@@ -6,7 +6,7 @@ use crate::span_config::{Constraint, Share, SpanConfig};
 
 /// What stands against a set of replicas, the worst first: less is better. Nothing does where nothing is wanted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Misfit {
+pub(crate) struct Misfit {
     /// Replicas where none may be.
     pub banned: u64,
     /// Voters that are missing where they are wanted, or stand elsewhere.
@@ -17,7 +17,7 @@ pub struct Misfit {
 
 /// What is wanted of a range, with the cluster's own defaults where nothing is said.
 #[derive(Clone, Copy, Debug)]
-pub struct Wanted<'a> {
+pub(crate) struct Wanted<'a> {
     policy: &'a Policy,
     wish: &'a SpanConfig,
 }

@@ -27,7 +27,7 @@ pub struct PlacementStatus {
 
 impl PlacementStatus {
     /// Name and value of every figure, for metrics.
-    pub fn counters(&self) -> Vec<(&'static str, u64)> {
+    pub(crate) fn counters(&self) -> Vec<(&'static str, u64)> {
         vec![
             ("leaseholder_ranges", self.ranges),
             ("under_replicated_ranges", self.under_replicated),

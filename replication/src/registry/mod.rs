@@ -309,7 +309,7 @@ impl Registry {
     }
 
     /// Takes a node that is not live out of the cluster for good.
-    pub async fn remove(&self, node: NodeId) -> Result<(), RegistryError> {
+    pub(crate) async fn remove(&self, node: NodeId) -> Result<(), RegistryError> {
         if self.health(node) == Health::Live {
             return Err(RegistryError::StillLive(node));
         }
@@ -358,7 +358,7 @@ impl Registry {
     }
 
     /// Raised whenever nodes, their health or the first range change.
-    pub fn changes(&self) -> watch::Receiver<u64> {
+    pub(crate) fn changes(&self) -> watch::Receiver<u64> {
         self.changes.subscribe()
     }
 
@@ -373,7 +373,7 @@ impl Registry {
     }
 
     /// How `node` does.
-    pub fn health(&self, node: NodeId) -> Health {
+    pub(crate) fn health(&self, node: NodeId) -> Health {
         self.health_in(&self.table.lock(), node, Instant::now())
     }
 

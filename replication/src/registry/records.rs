@@ -92,29 +92,29 @@ pub struct Addresses {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterRecord {
     /// Random, given out once.
-    pub id: u128,
+    pub(crate) id: u128,
     /// Version of the registry's records.
-    pub version: u32,
+    pub(crate) version: u32,
 }
 
 /// A node, as it wrote itself down. Of two records the one with the higher incarnation is newer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeRecord {
     /// Its id.
-    pub id: NodeId,
+    pub(crate) id: NodeId,
     /// Where it is reached.
-    pub addresses: Addresses,
+    pub(crate) addresses: Addresses,
     /// Where it stands.
-    pub locality: Locality,
+    pub(crate) locality: Locality,
     /// Raised at every start and at every other change of the record.
-    pub incarnation: u64,
+    pub(crate) incarnation: u64,
     /// It was taken out of the cluster and may not come back: its replicas are replaced at once.
-    pub removed: bool,
+    pub(crate) removed: bool,
 }
 
 /// What stands behind a node's record in ranges: what the node can do, as it says itself, and what an operator wants of it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Abilities {
+pub(crate) struct Abilities {
     /// The newest version that its binary speaks; `None`: it knows no versions, and speaks the oldest alone.
     pub newest: Option<Version>,
     /// Its `--gc-ttl`, if it said.

@@ -35,7 +35,7 @@ const FORMAT: u32 = 3;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoreIdent {
     /// Version of the layout.
-    pub format: u32,
+    pub(crate) format: u32,
     /// Random id of the cluster.
     pub cluster: u128,
     /// The node whose only store this is.
@@ -44,7 +44,7 @@ pub struct StoreIdent {
 
 impl StoreIdent {
     /// The identity of a new store.
-    pub fn new(cluster: u128, node: NodeId) -> Self {
+    pub(crate) fn new(cluster: u128, node: NodeId) -> Self {
         StoreIdent { format: FORMAT, cluster, node }
     }
 
@@ -59,7 +59,7 @@ impl StoreIdent {
     }
 
     /// Writes the identity.
-    pub fn write(&self, batch: &mut Batch) {
+    pub(crate) fn write(&self, batch: &mut Batch) {
         batch.put(Space::Meta, vec![0], to_bytes(self));
     }
 }

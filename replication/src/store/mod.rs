@@ -300,7 +300,7 @@ impl Store {
     }
 
     /// The identity of this store.
-    pub fn node_id(&self) -> NodeId {
+    pub(crate) fn node_id(&self) -> NodeId {
         self.ctx.node
     }
 

@@ -28,9 +28,9 @@ pub struct LatencyMatrix {
 #[error("latency matrix, line {line}: {reason}")]
 pub struct LatencyMatrixError {
     /// Counted from 1.
-    pub line: usize,
+    pub(crate) line: usize,
     /// What is wrong with it.
-    pub reason: String,
+    pub(crate) reason: String,
 }
 
 impl LatencyMatrix {
@@ -45,7 +45,7 @@ impl LatencyMatrix {
     }
 
     /// The round trip between two regions; zero if it is not named.
-    pub fn round_trip(&self, a: &str, b: &str) -> Duration {
+    pub(crate) fn round_trip(&self, a: &str, b: &str) -> Duration {
         self.round_trips.get(&Self::pair(a, b)).copied().unwrap_or_default()
     }
 
@@ -55,7 +55,7 @@ impl LatencyMatrix {
     }
 
     /// Whether nothing is delayed.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.round_trips.values().all(Duration::is_zero)
     }
 

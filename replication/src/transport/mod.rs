@@ -26,7 +26,7 @@ pub use inbox::TransportCounters;
 pub use latency::{LatencyMatrix, LatencyMatrixError, ROUND_TRIP_MAX};
 
 /// The caller's id before the registry has given it one: the sender of [`Transport::call_address`] from a node that joins. Node ids begin at 1.
-pub const NOBODY: NodeId = NodeId(0);
+pub(crate) const NOBODY: NodeId = NodeId(0);
 
 /// How a refusal begins that a node of one cluster gets from a node of another.
 pub(crate) const OTHER_CLUSTER: &str = "it belongs to another cluster";

@@ -196,7 +196,7 @@ pub enum Isolation {
 
 impl Isolation {
     /// As SQL calls it.
-    pub fn words(self) -> &'static str {
+    pub(crate) fn words(self) -> &'static str {
         match self {
             Isolation::ReadCommitted => "read committed",
             Isolation::RepeatableRead => "repeatable read",

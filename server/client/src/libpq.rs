@@ -57,7 +57,7 @@ pub(crate) fn fill_from_environment(config: &mut Config) -> Result<(), String> {
 }
 
 /// Has the configuration say this, unless it says something else already.
-pub fn fill(config: &mut Config, word: &str, value: &str) -> Result<(), String> {
+pub(crate) fn fill(config: &mut Config, word: &str, value: &str) -> Result<(), String> {
     let number = || value.trim().parse::<u64>().map_err(|_| format!("invalid integer value \"{value}\" for connection option \"{word}\""));
     match word {
         // Whoever names a host means that one, and not the address of another.
@@ -91,7 +91,7 @@ pub fn fill(config: &mut Config, word: &str, value: &str) -> Result<(), String> 
 }
 
 /// The words that a service stands for, and where they are written.
-pub fn service(name: &str) -> Result<Vec<(String, String)>, String> {
+pub(crate) fn service(name: &str) -> Result<Vec<(String, String)>, String> {
     let own = variable("PGSERVICEFILE").map(PathBuf::from).or_else(|| home(".pg_service.conf").filter(|path| path.exists()));
     let system = PathBuf::from(variable("PGSYSCONFDIR").unwrap_or_else(|| SYSTEM_DIR.into())).join("pg_service.conf");
     for file in own.into_iter().chain(Some(system).filter(|path| path.exists())) {

@@ -47,7 +47,7 @@ enum Mode {
 
 /// How sessions are encrypted, and whom they trust.
 #[derive(Clone)]
-pub struct Tls {
+pub(crate) struct Tls {
     mode: Mode,
     config: Arc<ClientConfig>,
 }

@@ -46,7 +46,7 @@ const SUPPORTED_VALUES: &[(&str, &[&str])] = &[
 
 /// The values of these options.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Words(BTreeMap<&'static str, String>);
+pub(crate) struct Words(BTreeMap<&'static str, String>);
 
 impl Words {
     /// A connection string without these words, and those.

@@ -24,12 +24,12 @@ pub struct Value {
 
 impl Value {
     /// Whether it is this word of the file's language.
-    pub fn is_word(&self, word: &str) -> bool {
+    pub(crate) fn is_word(&self, word: &str) -> bool {
         !self.quoted && self.text == word
     }
 
     /// The regular expression of a value that begins with a slash. Quotes do not take that meaning away: a pattern with a comma needs them.
-    pub fn pattern(&self) -> Option<&str> {
+    pub(crate) fn pattern(&self) -> Option<&str> {
         self.text.strip_prefix('/')
     }
 
@@ -42,7 +42,7 @@ impl Value {
 
     /// Whether the value is this name, or a regular expression that matches a part of it.
     /// An error: the name is too long, or the expression too complex.
-    pub fn matches(&self, name: &str) -> Result<bool, String> {
+    pub(crate) fn matches(&self, name: &str) -> Result<bool, String> {
         let Some(pattern) = self.pattern() else { return Ok(self.text == name) };
         // Nothing cancels a search before the login, and with back-references its time grows much faster than the name.
         if name.len() > MATCHED_BYTES_MAX {
@@ -62,7 +62,7 @@ pub type Field = Vec<Value>;
 
 /// A line that is not empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Line {
+pub(crate) struct Line {
     /// From 1.
     pub number: usize,
     /// Its fields, or what is wrong with it.
@@ -70,7 +70,7 @@ pub struct Line {
 }
 
 /// The lines of a text. Files that it names are looked for in `dir`.
-pub fn lines(text: &str, dir: &Path) -> Vec<Line> {
+pub(crate) fn lines(text: &str, dir: &Path) -> Vec<Line> {
     lines_within(text, dir, 0)
 }
 

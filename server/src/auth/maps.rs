@@ -11,7 +11,7 @@ use super::rules::{check_user, has_user};
 
 /// A line: in this map, the holder of a certificate with this name may log in as this user.
 #[derive(Clone, Debug)]
-pub struct Mapping {
+pub(crate) struct Mapping {
     line: usize,
     map: String,
     name: Name,
@@ -26,7 +26,7 @@ enum Name {
 }
 
 /// The mappings of a file, and the lines that are none.
-pub fn read(text: &str, dir: &Path) -> Vec<(usize, Result<Mapping, String>)> {
+pub(crate) fn read(text: &str, dir: &Path) -> Vec<(usize, Result<Mapping, String>)> {
     lines(text, dir).into_iter().map(|line| (line.number, mapping(line))).collect()
 }
 
@@ -53,7 +53,7 @@ fn mapping(line: Line) -> Result<Mapping, String> {
 }
 
 /// Whether the holder of a certificate with this name may log in as `user`, who is a member of `roles`.
-pub fn allow(mappings: &[Mapping], map: &str, name: &str, user: &str, roles: &BTreeSet<String>) -> bool {
+pub(crate) fn allow(mappings: &[Mapping], map: &str, name: &str, user: &str, roles: &BTreeSet<String>) -> bool {
     mappings.iter().filter(|mapping| mapping.map == map).any(|mapping| {
         let is_user = || has_user(std::slice::from_ref(&mapping.user), user, roles);
         match &mapping.name {

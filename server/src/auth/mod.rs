@@ -51,7 +51,7 @@ pub(crate) fn is_monitor(database: &Database, user: &str) -> bool {
 
 /// A role that a token is offered for.
 #[derive(Debug)]
-pub struct TokenRole<'a> {
+pub(crate) struct TokenRole<'a> {
     /// Its name.
     pub user: &'a str,
     /// Its own name, and the roles that it is a member of.
@@ -72,7 +72,7 @@ impl<'a> TokenRole<'a> {
 
 /// The authentication that a client has to complete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RequiredAuth {
+pub(crate) enum RequiredAuth {
     /// Nothing: everybody comes in.
     Trust,
     /// Nothing: the certificate says who it is.
@@ -121,7 +121,7 @@ pub struct LoginPolicy {
     now: RwLock<Arc<Known>>,
     tokens: Option<TokenVerifier>,
     /// Recent failures.
-    pub patience: LoginThrottle,
+    pub(crate) patience: LoginThrottle,
 }
 
 impl LoginPolicy {
@@ -138,7 +138,7 @@ impl LoginPolicy {
     }
 
     /// Reads the files again. After an error the old rules stay in force.
-    pub fn renew(&self) -> Result<()> {
+    pub(crate) fn renew(&self) -> Result<()> {
         let rules = good_lines(self.files.rules.as_deref(), |text, dir| rules::read(text, dir, self.insecure))?;
         if self.has_rules() && rules.is_empty() {
             bail!("the file of rules contains no entries: nobody could log in");
@@ -154,12 +154,12 @@ impl LoginPolicy {
     }
 
     /// Whether a file has the rules.
-    pub fn has_rules(&self) -> bool {
+    pub(crate) fn has_rules(&self) -> bool {
         self.files.rules.is_some()
     }
 
     /// Whether anybody is asked for anything.
-    pub fn asks(&self) -> bool {
+    pub(crate) fn asks(&self) -> bool {
         self.has_rules() || !self.insecure
     }
 

@@ -10,7 +10,7 @@ use super::fields::{Field, Line, Value, lines};
 
 /// By which connections a rule is met. Local sockets and GSSAPI do not exist here, so what is about them concerns nobody.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Connections {
+pub(crate) enum Connections {
     Local,
     Host,
     HostSsl,
@@ -21,7 +21,7 @@ pub enum Connections {
 
 /// What a client has to show.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Method {
+pub(crate) enum Method {
     Trust,
     Reject,
     Password,
@@ -41,7 +41,7 @@ enum Address {
 
 /// The certificate that is wanted beside the method.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Wanted {
+pub(crate) enum Wanted {
     #[default]
     Nothing,
     /// A certificate of the authority.
@@ -52,7 +52,7 @@ pub enum Wanted {
 
 /// A rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Rule {
+pub(crate) struct Rule {
     /// Its line, from 1.
     pub line: usize,
     connections: (Connections, &'static str),
@@ -69,7 +69,7 @@ pub struct Rule {
 
 /// A client that wants to log in, and its connection.
 #[derive(Clone, Debug)]
-pub struct LoginAttempt<'a> {
+pub(crate) struct LoginAttempt<'a> {
     pub user: &'a str,
     pub database: &'a str,
     /// Where he is, and where he has come to.
@@ -81,12 +81,12 @@ pub struct LoginAttempt<'a> {
 }
 
 /// The rules of a file, and the lines that are none.
-pub fn read(text: &str, dir: &Path, insecure: bool) -> Vec<(usize, Result<Rule, String>)> {
+pub(crate) fn read(text: &str, dir: &Path, insecure: bool) -> Vec<(usize, Result<Rule, String>)> {
     lines(text, dir).into_iter().map(|line| (line.number, rule(line, insecure))).collect()
 }
 
 /// The first rule that concerns the attempt. A rule whose pattern cannot be decided ends the search with no rule: it might have rejected the attempt.
-pub fn find<'a>(rules: &'a [Rule], attempt: &LoginAttempt<'_>) -> Option<&'a Rule> {
+pub(crate) fn find<'a>(rules: &'a [Rule], attempt: &LoginAttempt<'_>) -> Option<&'a Rule> {
     for rule in rules {
         match rule.concerns(attempt) {
             Ok(true) => return Some(rule),

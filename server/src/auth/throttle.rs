@@ -37,7 +37,7 @@ pub struct LoginThrottle {
 
 impl LoginThrottle {
     /// How long a try has to wait that comes now. The next one waits longer.
-    pub fn wait(&self, user: &str, from: IpAddr) -> Duration {
+    pub(crate) fn wait(&self, user: &str, from: IpAddr) -> Duration {
         let (key, now) = (self.key(user, from), Instant::now());
         let mut failed = self.failed.lock();
         let Some(known) = failed.get_mut(&key).filter(|known| now < known.last + FAILURE_TTL) else { return Duration::ZERO };
@@ -48,7 +48,7 @@ impl LoginThrottle {
     }
 
     /// A try has failed.
-    pub fn failed(&self, user: &str, from: IpAddr) {
+    pub(crate) fn failed(&self, user: &str, from: IpAddr) {
         let (key, now) = (self.key(user, from), Instant::now());
         let mut failed = self.failed.lock();
         if failed.len() >= ENTRIES_MAX && !failed.contains_key(&key) {
@@ -61,7 +61,7 @@ impl LoginThrottle {
     }
 
     /// A try has succeeded: whoever it was knows the password.
-    pub fn succeeded(&self, user: &str, from: IpAddr) {
+    pub(crate) fn succeeded(&self, user: &str, from: IpAddr) {
         let key = self.key(user, from);
         self.failed.lock().remove(&key);
     }

@@ -7,7 +7,7 @@ use pgwire::api::auth::sasl::scram::{ScramSecret, gen_salted_password};
 const ITERATIONS_MAX: usize = 1_000_000;
 
 /// Reads a verifier.
-pub fn parse(text: &str) -> Option<ScramSecret> {
+pub(crate) fn parse(text: &str) -> Option<ScramSecret> {
     let decode = |s: &str| base64::engine::general_purpose::STANDARD.decode(s).ok();
     let mut parts = text.strip_prefix("SCRAM-SHA-256$")?.split('$');
     let (iterations, salt) = parts.next()?.split_once(':')?;
@@ -21,7 +21,7 @@ pub fn parse(text: &str) -> Option<ScramSecret> {
 }
 
 /// Whether this is the password. Used where the client sends the password itself instead of a proof, as browsers do. Takes some milliseconds of a processor.
-pub fn accepts(verifier: &str, password: &str) -> bool {
+pub(crate) fn accepts(verifier: &str, password: &str) -> bool {
     let Some(ScramSecret::Verifier { salt, iterations, stored_key, .. }) = parse(verifier) else { return false };
     if iterations > ITERATIONS_MAX {
         return false;

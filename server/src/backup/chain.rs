@@ -180,15 +180,15 @@ pub(super) mod tests {
 
     use super::*;
 
-    pub fn at(second: u64) -> Millis {
+    pub(crate) fn at(second: u64) -> Millis {
         Millis(1_800_000_000_000 + 1000 * second)
     }
 
-    pub fn layer(from: Option<u64>, to: u64) -> LayerId {
+    pub(crate) fn layer(from: Option<u64>, to: u64) -> LayerId {
         LayerId { to: at(to), from: from.map(at), nonce: 0, is_partial: false }
     }
 
-    pub fn table(storage: u32) -> SpanSet {
+    pub(crate) fn table(storage: u32) -> SpanSet {
         Span::prefix(table_prefix(storage)).into()
     }
 

@@ -26,9 +26,9 @@ const YEAR_9999: u64 = 253_370_764_800;
 #[derive(Clone, Copy, Debug)]
 pub struct Issued {
     /// How long it is valid, and no longer than its authority.
-    pub valid_for: Duration,
+    pub(crate) valid_for: Duration,
     /// Whether it may take the place of another.
-    pub replace: bool,
+    pub(crate) replace: bool,
 }
 
 /// An authority in a directory that has none.

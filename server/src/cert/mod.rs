@@ -30,7 +30,7 @@ use crate::serve::flags;
 
 /// What `cert` can do.
 #[derive(clap::Subcommand, Clone, Debug)]
-pub enum CertCommand {
+pub(crate) enum CertCommand {
     /// Creates a certificate authority (CA): ca.crt and ca.key.
     CreateCa {
         #[command(flatten)]
@@ -81,14 +81,14 @@ pub enum CertCommand {
 
 /// Where certificates are.
 #[derive(clap::Args, Clone, Debug)]
-pub struct CertsDir {
+pub(crate) struct CertsDir {
     /// Directory with ca.crt and ca.key.
     #[arg(long)]
     pub certs_dir: PathBuf,
 }
 
 /// Carries out a command.
-pub fn run(command: CertCommand) -> Result<()> {
+pub(crate) fn run(command: CertCommand) -> Result<()> {
     match command {
         CertCommand::CreateCa { at, valid_for } => create_ca(&at.certs_dir, valid_for).context("making an authority"),
         CertCommand::CreateNode { at, valid_for, replace, hosts } => {
@@ -133,7 +133,7 @@ pub(crate) fn hosts_of_node(dir: &Path) -> Vec<String> {
 }
 
 /// The day on which a certificate ends.
-pub fn day(ends: i64) -> String {
+pub(crate) fn day(ends: i64) -> String {
     jiff::Timestamp::from_second(ends).map_or_else(|_| "for ever".into(), |at| at.strftime("%Y-%m-%d").to_string())
 }
 

@@ -26,7 +26,7 @@ const CERTIFICATES_VALID_FOR: Duration = Duration::from_secs(3650 * 86_400);
 
 /// What `cluster` can do.
 #[derive(clap::Subcommand, Debug)]
-pub enum ClusterCommand {
+pub(crate) enum ClusterCommand {
     /// Starts a cluster and waits until every range has its replicas.
     Up {
         #[command(flatten)]
@@ -113,7 +113,7 @@ pub enum ClusterCommand {
 
 /// Where the cluster lives.
 #[derive(clap::Args, Clone, Debug)]
-pub struct ClusterDir {
+pub(crate) struct ClusterDir {
     /// Directory for the cluster's data, logs and state.
     #[arg(long)]
     pub dir: PathBuf,
@@ -121,7 +121,7 @@ pub struct ClusterDir {
 
 /// One node of a cluster.
 #[derive(clap::Args, Clone, Debug)]
-pub struct NodeArg {
+pub(crate) struct NodeArg {
     /// Node number, starting at 1.
     pub node: usize,
     /// Directory for the cluster's data, logs and state.
@@ -144,7 +144,7 @@ ap-south ap-east   90
 ";
 
 /// Carries out a command.
-pub async fn run(command: ClusterCommand) -> Result<()> {
+pub(crate) async fn run(command: ClusterCommand) -> Result<()> {
     match command {
         ClusterCommand::Up {
             at,

@@ -10,12 +10,12 @@ use super::wait;
 use crate::serve::partition::{FLAG, POLL};
 
 /// The file that all nodes of a cluster follow.
-pub fn file(state: &ClusterState) -> PathBuf {
+pub(crate) fn file(state: &ClusterState) -> PathBuf {
     state.dir.join("partition.txt")
 }
 
 /// Cuts the nodes that `names` give, by number or by region, off from all others. It replaces an earlier partition.
-pub async fn partition(state: &ClusterState, names: &[String]) -> Result<()> {
+pub(crate) async fn partition(state: &ClusterState, names: &[String]) -> Result<()> {
     let is_named = |node: &NodeEntry, name: &String| node.region == *name || node.number.to_string() == *name;
     if let Some(name) = names.iter().find(|name| !state.nodes.iter().any(|node| is_named(node, name))) {
         bail!("\"{name}\" is neither a node nor a region of this cluster");
@@ -38,7 +38,7 @@ pub async fn partition(state: &ClusterState, names: &[String]) -> Result<()> {
 }
 
 /// Ends the partition, if there is one.
-pub async fn heal(state: &ClusterState) -> Result<()> {
+pub(crate) async fn heal(state: &ClusterState) -> Result<()> {
     match std::fs::remove_file(file(state)) {
         Ok(()) => tokio::time::sleep(2 * POLL).await,
         Err(error) if error.kind() == ErrorKind::NotFound => {}

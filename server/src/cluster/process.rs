@@ -12,7 +12,7 @@ use super::state::{ClusterState, NodeEntry, process_start};
 const CACHE_MIB_DEFAULT: usize = 256;
 
 /// Starts a node in a process group of its own, so that a Ctrl-C in the terminal does not reach it.
-pub fn start(state: &mut ClusterState, at: usize) -> Result<()> {
+pub(crate) fn start(state: &mut ClusterState, at: usize) -> Result<()> {
     let join: Vec<String> = state.nodes.iter().filter(|n| n.number != state.nodes[at].number).map(NodeEntry::rpc_address).collect();
     let node = &state.nodes[at];
     std::fs::create_dir_all(&node.data_dir)?;
@@ -62,7 +62,7 @@ pub fn start(state: &mut ClusterState, at: usize) -> Result<()> {
 }
 
 /// Waits until no node runs, or until `limit`.
-pub async fn wait_gone(state: &ClusterState, limit: Duration) {
+pub(crate) async fn wait_gone(state: &ClusterState, limit: Duration) {
     let deadline = tokio::time::Instant::now() + limit;
     while state.nodes.iter().any(NodeEntry::running) && tokio::time::Instant::now() < deadline {
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -78,7 +78,7 @@ pub(crate) async fn wait_one_gone(node: &NodeEntry, limit: Duration) {
 }
 
 /// The end of a node's log.
-pub fn log_tail(node: &NodeEntry) -> String {
+pub(crate) fn log_tail(node: &NodeEntry) -> String {
     let text = std::fs::read_to_string(&node.log).unwrap_or_default();
     let lines: Vec<&str> = text.lines().collect();
     lines[lines.len().saturating_sub(15)..].join("\n")

@@ -34,13 +34,13 @@ fn gateway(url: &str) -> Result<Gateway> {
     url.parse::<Gateway>().map_err(Error::msg)
 }
 
-pub async fn connect(url: &str) -> Result<Client> {
+pub(crate) async fn connect(url: &str) -> Result<Client> {
     let gateway = gateway(url)?;
     Ok(gateway.dial().await.map_err(|error| anyhow!("connecting to {gateway}: {}", explain(&error)))?.0)
 }
 
 /// Gives the default database the cluster's regions, loads the shop, and waits for its placement. An existing shop stays as it is.
-pub async fn load(state: &ClusterState) -> Result<()> {
+pub(crate) async fn load(state: &ClusterState) -> Result<()> {
     let deadline = Instant::now() + LOAD_LIMIT;
     let loader = Loader { state, gateway: gateway(&state.sql_url(&state.nodes[0]))?, attempts_begun: AtomicUsize::new(0) };
     retry(deadline, || loader.attempt().map_err(|error| loader.classify(&error))).await.context("loading sample data")?;

@@ -9,62 +9,62 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ClusterState {
     /// Its directory.
-    pub dir: PathBuf,
+    pub(crate) dir: PathBuf,
     /// First port.
-    pub base_port: u16,
+    pub(crate) base_port: u16,
     /// Distances, if any.
-    pub latency_matrix: Option<PathBuf>,
+    pub(crate) latency_matrix: Option<PathBuf>,
     /// With certificates.
     #[serde(default)]
-    pub secure: bool,
+    pub(crate) secure: bool,
     /// Seconds after which a silent node's replicas are replaced.
-    pub dead_after_secs: u64,
+    pub(crate) dead_after_secs: u64,
     /// Cache of each node, in MiB; `None`: as much as a node takes by itself.
     #[serde(default)]
-    pub cache_mib: Option<usize>,
+    pub(crate) cache_mib: Option<usize>,
     /// The bound of every node's clock; `None`: they share the host's.
     #[serde(default)]
-    pub clock_bound: Option<String>,
+    pub(crate) clock_bound: Option<String>,
     /// How far each node's clock is off, by number: for tests.
     #[serde(default)]
-    pub clock_skew: Vec<String>,
+    pub(crate) clock_skew: Vec<String>,
     /// Its nodes, in order of number.
-    pub nodes: Vec<NodeEntry>,
+    pub(crate) nodes: Vec<NodeEntry>,
 }
 
 /// One node process.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct NodeEntry {
     /// From 1.
-    pub number: usize,
+    pub(crate) number: usize,
     /// Region.
-    pub region: String,
+    pub(crate) region: String,
     /// Zone within the region.
-    pub zone: String,
+    pub(crate) zone: String,
     /// SQL port.
-    pub sql_port: u16,
+    pub(crate) sql_port: u16,
     /// Node-to-node port.
-    pub rpc_port: u16,
+    pub(crate) rpc_port: u16,
     /// HTTP port.
-    pub http_port: u16,
+    pub(crate) http_port: u16,
     /// Data directory.
-    pub data_dir: PathBuf,
+    pub(crate) data_dir: PathBuf,
     /// Log file.
-    pub log: PathBuf,
+    pub(crate) log: PathBuf,
     /// Process id of the last start.
-    pub pid: i32,
+    pub(crate) pid: i32,
     /// Start time of that process in clock ticks since boot (`/proc/PID/stat`), which tells it from a later owner of the pid.
-    pub started: u64,
+    pub(crate) started: u64,
 }
 
 impl ClusterState {
     /// The state file of a directory.
-    pub fn path(dir: &Path) -> PathBuf {
+    pub(crate) fn path(dir: &Path) -> PathBuf {
         dir.join("cluster.json")
     }
 
     /// Reads the state.
-    pub fn load(dir: &Path) -> Result<Self> {
+    pub(crate) fn load(dir: &Path) -> Result<Self> {
         let path = Self::path(dir);
         let text =
             std::fs::read_to_string(&path).with_context(|| format!("no cluster in {} (reading {})", dir.display(), path.display()))?;
@@ -72,7 +72,7 @@ impl ClusterState {
     }
 
     /// Writes the state, whole or not at all.
-    pub fn save(&self) -> Result<()> {
+    pub(crate) fn save(&self) -> Result<()> {
         let path = Self::path(&self.dir);
         let temporary = path.with_extension("json.new");
         std::fs::write(&temporary, serde_json::to_string_pretty(self)?)?;
@@ -124,7 +124,7 @@ impl ClusterState {
     }
 
     /// Where node `number` is in the list.
-    pub fn position(&self, number: usize) -> Result<usize> {
+    pub(crate) fn position(&self, number: usize) -> Result<usize> {
         match self.nodes.iter().position(|n| n.number == number) {
             Some(at) => Ok(at),
             None => bail!("no node {number}: the cluster has nodes 1 to {}", self.nodes.len()),
@@ -132,14 +132,14 @@ impl ClusterState {
     }
 
     /// Node `number`.
-    pub fn node(&self, number: usize) -> Result<&NodeEntry> {
+    pub(crate) fn node(&self, number: usize) -> Result<&NodeEntry> {
         Ok(&self.nodes[self.position(number)?])
     }
 }
 
 impl NodeEntry {
     /// SQL address.
-    pub fn sql_address(&self) -> String {
+    pub(crate) fn sql_address(&self) -> String {
         format!("127.0.0.1:{}", self.sql_port)
     }
     /// HTTP URL.
@@ -147,17 +147,17 @@ impl NodeEntry {
         format!("http://127.0.0.1:{}", self.http_port)
     }
     /// Node-to-node address.
-    pub fn rpc_address(&self) -> String {
+    pub(crate) fn rpc_address(&self) -> String {
         format!("127.0.0.1:{}", self.rpc_port)
     }
 
     /// Whether the process we started still runs.
-    pub fn running(&self) -> bool {
+    pub(crate) fn running(&self) -> bool {
         self.pid > 0 && process_start(self.pid) == Some(self.started)
     }
 
     /// Sends a signal to the process we started.
-    pub fn signal(&self, signal: i32) -> Result<()> {
+    pub(crate) fn signal(&self, signal: i32) -> Result<()> {
         if !self.running() {
             return Ok(());
         }

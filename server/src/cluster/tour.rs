@@ -34,7 +34,7 @@ fn update(customer: i32) -> String {
     format!("UPDATE customers SET created_at = now() WHERE customer_id = {customer}")
 }
 
-pub async fn run(state: &ClusterState) -> Result<()> {
+pub(crate) async fn run(state: &ClusterState) -> Result<()> {
     if let Some(node) = state.nodes.iter().find(|node| !node.running()) {
         anyhow::bail!("node {0} is down: run `meridian cluster restart {0}` first", node.number);
     }

@@ -19,7 +19,7 @@ const REPLICAS: usize = 3;
 const POLL: Duration = Duration::from_millis(100);
 
 /// GET of a path on a node's HTTP port: status and body.
-pub async fn get(node: &NodeEntry, path: &str) -> Result<(u16, String)> {
+pub(crate) async fn get(node: &NodeEntry, path: &str) -> Result<(u16, String)> {
     let exchange = async {
         let mut stream = TcpStream::connect(("127.0.0.1", node.http_port)).await?;
         let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
@@ -35,13 +35,13 @@ pub async fn get(node: &NodeEntry, path: &str) -> Result<(u16, String)> {
 }
 
 /// One figure of a node's metrics.
-pub async fn metric(node: &NodeEntry, name: &str) -> Option<u64> {
+pub(crate) async fn metric(node: &NodeEntry, name: &str) -> Option<u64> {
     let (_, text) = get(node, "/metrics").await.ok()?;
     text.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok())
 }
 
 /// Waits until every process answers.
-pub async fn alive(state: &ClusterState) -> Result<()> {
+pub(crate) async fn alive(state: &ClusterState) -> Result<()> {
     for node in &state.nodes {
         live(node).await?;
     }
@@ -49,17 +49,17 @@ pub async fn alive(state: &ClusterState) -> Result<()> {
 }
 
 /// Waits until one process answers.
-pub async fn live(node: &NodeEntry) -> Result<()> {
+pub(crate) async fn live(node: &NodeEntry) -> Result<()> {
     until(node, "/health/live", ALIVE_LIMIT).await
 }
 
 /// The id of a node in SQL and the console, once it has joined.
-pub async fn id(node: &NodeEntry) -> Option<u64> {
+pub(crate) async fn id(node: &NodeEntry) -> Option<u64> {
     metric(node, "meridian_node_id ").await
 }
 
 /// Waits until a new node has its id.
-pub async fn joined(node: &NodeEntry) -> Result<()> {
+pub(crate) async fn joined(node: &NodeEntry) -> Result<()> {
     let deadline = Instant::now() + ALIVE_LIMIT;
     while id(node).await.is_none() {
         if !node.running() || Instant::now() >= deadline {
@@ -78,7 +78,7 @@ pub(crate) async fn tell_other_id(node: &NodeEntry) {
 }
 
 /// Waits until a node serves SQL.
-pub async fn ready(node: &NodeEntry) -> Result<()> {
+pub(crate) async fn ready(node: &NodeEntry) -> Result<()> {
     until(node, "/health/ready", REPLICATED_LIMIT).await
 }
 
@@ -99,7 +99,7 @@ async fn until(node: &NodeEntry, path: &str, limit: Duration) -> Result<()> {
 }
 
 /// Waits until every node serves SQL and no range lacks a replica. With too few nodes for that, until every node serves SQL.
-pub async fn replicated(state: &ClusterState, progress: bool) -> Result<()> {
+pub(crate) async fn replicated(state: &ClusterState, progress: bool) -> Result<()> {
     let running = state.nodes.iter().filter(|n| n.running());
     for node in running.clone() {
         ready(node).await?;
@@ -139,7 +139,7 @@ fn shown_url(state: &ClusterState, node: &NodeEntry) -> String {
 }
 
 /// The nodes as a table.
-pub async fn table(state: &ClusterState) -> String {
+pub(crate) async fn table(state: &ClusterState) -> String {
     let mut rows = vec![["node", "region", "state", "SQL URL", "HTTP URL", "pid"].map(str::to_owned)];
     for node in &state.nodes {
         let status = if !node.running() {

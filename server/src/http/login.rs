@@ -15,7 +15,7 @@ use super::port::Caller;
 
 /// What somebody says to be let in.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Claim {
+pub(crate) enum Claim {
     /// A certificate says who he is.
     Certificate { user: String },
     /// He says it himself, with a password.
@@ -40,7 +40,7 @@ pub(crate) const REJECTED: &str = "the login rules do not admit this role from t
 
 /// Why somebody is not let in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Refusal {
+pub(crate) enum Refusal {
     /// The node is still starting, or cannot read its catalog.
     NotNow,
     /// Wrong password, or no such user.
@@ -52,7 +52,7 @@ pub enum Refusal {
 }
 
 /// Decides about claims.
-pub trait Judge: Send + Sync + 'static {
+pub(crate) trait Judge: Send + Sync + 'static {
     /// Whether the sender of this claim may see everything.
     fn judge<'a>(&'a self, claim: &'a Claim, caller: &'a Caller) -> BoxFuture<'a, Result<(), Refusal>>;
     /// False on an insecure node, which has no certificates.
@@ -60,7 +60,7 @@ pub trait Judge: Send + Sync + 'static {
 }
 
 /// Lets requests through to the pages behind it if their sender may see them.
-pub async fn guard(
+pub(crate) async fn guard(
     State(judge): State<Arc<dyn Judge>>,
     ConnectInfo(caller): ConnectInfo<Caller>,
     request: Request,

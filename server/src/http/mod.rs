@@ -33,7 +33,7 @@ use port::{Caller, Port};
 use tokio::sync::watch;
 
 /// What the HTTP port asks of the node.
-pub trait NodeStatus: Send + Sync + 'static {
+pub(crate) trait NodeStatus: Send + Sync + 'static {
     /// Why the node cannot serve SQL now; `None` if it can.
     fn not_ready(&self) -> Option<String>;
     /// All figures: name, help, kind, and samples with their labels.
@@ -49,7 +49,7 @@ pub trait NodeStatus: Send + Sync + 'static {
 
 /// What comparing replicas found.
 #[derive(Clone, Debug, Default)]
-pub struct ReplicaCheck {
+pub(crate) struct ReplicaCheck {
     /// Compared ranges.
     pub ranges: Vec<ChecksumReport>,
     /// Ranges that could not be compared, and why.
@@ -84,7 +84,7 @@ impl ReplicaCheck {
 
 /// One family of samples.
 #[derive(Clone, Debug)]
-pub struct Metric {
+pub(crate) struct Metric {
     /// Full name, with `meridian_` prefix and unit suffix.
     pub name: String,
     /// One line.
@@ -118,7 +118,7 @@ impl Metric {
 
 /// A distribution of durations.
 #[derive(Clone, Debug)]
-pub struct HistogramMetric {
+pub(crate) struct HistogramMetric {
     /// Full name, with `meridian_` prefix and `_seconds` suffix.
     pub name: String,
     /// One line.
@@ -132,7 +132,7 @@ pub struct HistogramMetric {
 }
 
 /// For whom the pages are.
-pub enum Open {
+pub(crate) enum Open {
     /// Everybody: the node runs with `--insecure`, and has no login rules.
     Everything,
     /// Health and metrics for everybody, the rest for administrators.

@@ -43,7 +43,7 @@ pub struct Caller {
 }
 
 /// Accepts connections as long as it is there.
-pub struct Port {
+pub(crate) struct Port {
     address: SocketAddr,
     connections: mpsc::Receiver<(Box<dyn Wire>, Caller)>,
     accepting: tokio::task::JoinHandle<()>,

@@ -13,7 +13,7 @@ use super::plan::{Plan, TableColumn};
 ///
 /// # Errors
 /// A [`Question`] if nobody is.
-pub fn plan(path: &Path, reading: &mut Reading, table: Option<&[TableColumn]>) -> Result<Plan> {
+pub(crate) fn plan(path: &Path, reading: &mut Reading, table: Option<&[TableColumn]>) -> Result<Plan> {
     // A line's number is that of one file.
     let lines = (reading.header, reading.skip.clone());
     loop {

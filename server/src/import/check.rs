@@ -17,7 +17,7 @@ pub(crate) const SECOND_DIGITS_MAX: usize = 6;
 
 /// Where a column's type comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Origin {
+pub(crate) enum Origin {
     /// `--type`, which also confirms that the values are of this type whatever their format.
     Flag,
     /// A table that exists.

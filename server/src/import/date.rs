@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 
 /// What comes first in a date that does not show it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum DateOrder {
+pub(crate) enum DateOrder {
     /// `31/01/2024`
     Dmy,
     /// `01/31/2024`
@@ -17,7 +17,7 @@ pub enum DateOrder {
 
 /// What is there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Kind {
+pub(crate) enum Kind {
     /// A day.
     Date,
     /// A day and a time of day.
@@ -28,7 +28,7 @@ pub enum Kind {
 
 /// A date that was understood.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Date {
+pub(crate) struct Date {
     /// As SQL writes it: `2024-01-31 12:00:00+02:00`.
     pub iso: String,
     /// Its year.
@@ -43,7 +43,7 @@ pub struct Date {
 
 /// What the user has said about dates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Calendar {
+pub(crate) struct Calendar {
     /// The first of the hundred years that two digits stand for.
     pub first_year: u32,
     /// The month comes first even in dates with points.
@@ -96,7 +96,7 @@ pub(crate) fn read_time(text: &str) -> Option<(String, bool)> {
 }
 
 /// The digits of a fraction of a second in a time or a timestamp, without trailing zeros.
-pub fn second_digits(text: &str) -> usize {
+pub(crate) fn second_digits(text: &str) -> usize {
     let Some((_, clock)) = text.split_once(':') else { return 0 };
     let Some((_, fraction)) = clock.split_once(['.', ',']) else { return 0 };
     fraction.split(|c: char| !c.is_ascii_digit()).next().unwrap_or_default().trim_end_matches('0').len()

@@ -6,7 +6,7 @@
 use std::ops::Range;
 
 /// An element that is not NULL.
-pub struct Element {
+pub(crate) struct Element {
     /// Its bytes in the text, quotes included.
     pub place: Range<usize>,
     /// Its value.
@@ -14,7 +14,7 @@ pub struct Element {
 }
 
 /// The type of the elements of an array type, or of the bounds of a range type that can lose information.
-pub fn element_type(sql: &str) -> Option<&str> {
+pub(crate) fn element_type(sql: &str) -> Option<&str> {
     match sql.to_lowercase().as_str() {
         "daterange" | "datemultirange" => Some("date"),
         "tsrange" | "tsmultirange" => Some("timestamp"),
@@ -24,7 +24,7 @@ pub fn element_type(sql: &str) -> Option<&str> {
 }
 
 /// The elements of all dimensions, in order. A text that is no array or range has none.
-pub fn elements(text: &str) -> Vec<Element> {
+pub(crate) fn elements(text: &str) -> Vec<Element> {
     if !text.starts_with(['{', '[', '(']) {
         return vec![];
     }
@@ -56,7 +56,7 @@ pub fn elements(text: &str) -> Vec<Element> {
 }
 
 /// The fields of a row, in order; `None` is NULL. A text that is no row has none.
-pub fn fields(text: &str) -> Vec<Option<Element>> {
+pub(crate) fn fields(text: &str) -> Vec<Option<Element>> {
     if !text.starts_with('(') {
         return vec![];
     }
@@ -84,7 +84,7 @@ pub fn fields(text: &str) -> Vec<Option<Element>> {
 }
 
 /// The text with other values for its parts, which come in order. `None` leaves a part as it is.
-pub fn replaced(text: &str, parts: impl Iterator<Item = (Option<String>, Element)>) -> String {
+pub(crate) fn replaced(text: &str, parts: impl Iterator<Item = (Option<String>, Element)>) -> String {
     let (mut out, mut copied) = (String::with_capacity(text.len()), 0);
     for (value, part) in parts {
         let Some(value) = value.filter(|value| *value != part.text) else { continue };

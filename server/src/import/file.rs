@@ -21,7 +21,7 @@ const SAMPLE_BYTES: u64 = 256 << 10;
 
 /// How bytes become rows.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Form {
+pub(crate) enum Form {
     /// Lines of fields.
     Table {
         /// How the text is encoded.
@@ -48,14 +48,14 @@ pub enum Form {
 
 /// A text's encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Text {
+pub(crate) struct Text {
     /// Which one.
     pub encoding: &'static Encoding,
 }
 
 /// A file that can be read.
 #[derive(Clone, Debug)]
-pub struct Input {
+pub(crate) struct Input {
     /// Where it is.
     pub path: PathBuf,
     /// How it is read.

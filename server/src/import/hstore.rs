@@ -21,14 +21,14 @@ pub(crate) fn is_hstore(sql: &str) -> bool {
 }
 
 /// The first key that has two different values.
-pub fn duplicate_key(text: &str) -> Option<String> {
+pub(crate) fn duplicate_key(text: &str) -> Option<String> {
     let mut seen = BTreeMap::new();
     let is_duplicate = |pair: &Pair<'_>| *seen.entry(pair.key.clone()).or_insert_with(|| pair.value.clone()) != pair.value;
     pairs(text)?.into_iter().find(is_duplicate).map(|pair| pair.key)
 }
 
 /// The text with one pair for each key.
-pub fn without_duplicates(text: &str, which: DuplicateKeys) -> Option<String> {
+pub(crate) fn without_duplicates(text: &str, which: DuplicateKeys) -> Option<String> {
     let mut kept = BTreeMap::new();
     for pair in pairs(text)? {
         if which == DuplicateKeys::Last || !kept.contains_key(&pair.key) {

@@ -15,7 +15,7 @@ use super::row::{Cell, Form, Row, Taker};
 
 /// Which value counts if an object has a key twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum DuplicateKeys {
+pub(crate) enum DuplicateKeys {
     /// Use the first value.
     First,
     /// Use the last value.
@@ -23,7 +23,7 @@ pub enum DuplicateKeys {
 }
 
 /// Objects as rows. The first row that is given holds the names found so far; a name that comes up later is a further cell of its row.
-pub struct Objects {
+pub(crate) struct Objects {
     names: Vec<String>,
     duplicates: Option<DuplicateKeys>,
     /// The objects of arrays so far.
@@ -263,12 +263,12 @@ pub(crate) fn array_of_objects(key: &str, text: &str) -> Option<(usize, String)>
 }
 
 /// A key that an object in this JSON text has twice, with different values.
-pub fn duplicate_key(text: &str) -> Option<String> {
+pub(crate) fn duplicate_key(text: &str) -> Option<String> {
     serde_json::from_str::<Node>(text).ok()?.into_value(None).err()
 }
 
 /// JSON text with one value for each key. `None`: it has only one already, or it is no JSON.
-pub fn without_duplicates(text: &str, duplicates: DuplicateKeys) -> Option<String> {
+pub(crate) fn without_duplicates(text: &str, duplicates: DuplicateKeys) -> Option<String> {
     duplicate_key(text)?;
     Some(serde_json::from_str::<Node>(text).ok()?.into_value(Some(duplicates)).ok()?.to_string())
 }

@@ -21,7 +21,7 @@ const ABOVE_MAX: usize = 30;
 
 /// The table's place and names.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Layout {
+pub(crate) struct Layout {
     /// The row with the names; zero: there is none.
     pub header: u64,
     /// Names of the columns as the file has them.
@@ -154,7 +154,7 @@ fn is_remark(row: &Row) -> bool {
 }
 
 /// The beginning of a row, for messages.
-pub fn shown(row: &Row) -> String {
+pub(crate) fn shown(row: &Row) -> String {
     (0..row.width().min(4)).map(|at| row.text(at)).collect::<Vec<_>>().join(", ")
 }
 
@@ -187,7 +187,7 @@ fn common_width(rows: &[Row]) -> usize {
 }
 
 /// Whether a value is one that no name is. Years are names.
-pub fn is_value(cell: &Cell) -> bool {
+pub(crate) fn is_value(cell: &Cell) -> bool {
     let text = cell.text.trim();
     let year = text.len() == 4 && text.parse::<u32>().is_ok_and(|year| (1800..2200).contains(&year));
     !year

@@ -5,7 +5,7 @@ use super::profile::Example;
 
 /// The values of a column that read as numbers, seen as lists of whole numbers.
 #[derive(Clone, Debug, Default)]
-pub struct Lists {
+pub(crate) struct Lists {
     /// The first value with a comma.
     example: Option<Example>,
     /// A value is no such list: it has a sign, a point, a unit, or an item with a leading zero.

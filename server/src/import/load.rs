@@ -26,12 +26,12 @@ fn quoted(name: &str) -> String {
 }
 
 /// A table's name, which may have a schema in front.
-pub fn table_name(name: &str) -> String {
+pub(crate) fn table_name(name: &str) -> String {
     name.split('.').map(quoted).collect::<Vec<_>>().join(".")
 }
 
 /// The columns of a table, if it is there. A column of a domain has the base type, which decides what is rounded.
-pub async fn columns(client: &Client, table: &str) -> Result<Option<Vec<TableColumn>>> {
+pub(crate) async fn columns(client: &Client, table: &str) -> Result<Option<Vec<TableColumn>>> {
     let literal = table_name(table).replace('\'', "''");
     let sql = format!(
         "WITH RECURSIVE typed AS ( \
@@ -61,7 +61,7 @@ pub async fn columns(client: &Client, table: &str) -> Result<Option<Vec<TableCol
 }
 
 /// The statement that makes a table for a plan.
-pub fn create_table(table: &str, plan: &Plan, primary_key: &[String]) -> Result<String> {
+pub(crate) fn create_table(table: &str, plan: &Plan, primary_key: &[String]) -> Result<String> {
     if let Some(stray) = primary_key.iter().find(|key| plan.columns.iter().all(|column| column.name != **key)) {
         bail!("--primary-key names {stray}, and there is no such column");
     }
@@ -143,7 +143,7 @@ impl Progress {
 }
 
 /// Loads all rows of these plans. Answers how many there were.
-pub async fn load(client: &Client, table: &str, mut plans: Vec<Plan>, batch: Option<u64>) -> Result<u64> {
+pub(crate) async fn load(client: &Client, table: &str, mut plans: Vec<Plan>, batch: Option<u64>) -> Result<u64> {
     // Files with the same columns in another order are one statement.
     let order: Vec<String> = plans.iter().flat_map(|plan| &plan.columns).map(|column| column.name.clone()).collect();
     for plan in &mut plans {

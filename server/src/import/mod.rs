@@ -59,7 +59,7 @@ use plan::{Plan, TableColumn};
 
 /// What to load, how, and where to.
 #[derive(Clone, Debug, clap::Args)]
-pub struct ImportOptions {
+pub(crate) struct ImportOptions {
     /// Files to import: CSV or other delimited text, JSON (one object per line, or an array), or Excel workbooks (.xlsx).
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
@@ -84,7 +84,7 @@ pub struct ImportOptions {
 }
 
 /// Loads files. Answers `true`: what cannot be loaded is an error.
-pub async fn run(options: &ImportOptions) -> Result<bool> {
+pub(crate) async fn run(options: &ImportOptions) -> Result<bool> {
     let gateway = options.url.as_deref().map_or_else(Gateway::of_environment, str::parse).map_err(anyhow::Error::msg)?;
     let (client, connection) = match gateway.dial().await {
         Ok((client, connection)) => (Some(client), Some(connection)),

@@ -9,7 +9,7 @@ pub(crate) const NAME_BYTES_MAX: usize = 63;
 const SYSTEM_COLUMNS: [&str; 6] = ["tableoid", "ctid", "xmin", "xmax", "cmin", "cmax"];
 
 /// A name for SQL: `Order ID` and `orderId` are `order_id`.
-pub fn plain(name: &str) -> String {
+pub(crate) fn plain(name: &str) -> String {
     truncated(&snake_case(name), NAME_BYTES_MAX).to_owned()
 }
 
@@ -73,7 +73,7 @@ fn snake_case(name: &str) -> String {
 }
 
 /// Names for the columns of a new table: different ones, and one for each that has none.
-pub fn unique(names: &[String]) -> Vec<String> {
+pub(crate) fn unique(names: &[String]) -> Vec<String> {
     let mut given: Vec<String> = vec![];
     let full: Vec<String> = names.iter().map(|name| snake_case(name)).collect();
     for (at, name) in full.iter().enumerate() {
@@ -99,7 +99,7 @@ fn bare(name: &str) -> String {
 
 /// How well a table's column fits a name of the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Likeness {
+pub(crate) enum Likeness {
     /// Not at all.
     None,
     /// But for a letter or two, or a unit.
@@ -109,7 +109,7 @@ pub enum Likeness {
 }
 
 /// Compares a name of the file with a column of the table.
-pub fn likeness(name: &str, column: &str) -> Likeness {
+pub(crate) fn likeness(name: &str, column: &str) -> Likeness {
     let (name, column) = (bare(name), bare(column));
     if name == column && !name.is_empty() {
         return Likeness::Same;

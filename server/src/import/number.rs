@@ -8,7 +8,7 @@ use super::row::{Cell, Form};
 
 /// What stands before the fraction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum Decimal {
+pub(crate) enum Decimal {
     /// `1,234.5`
     Point,
     /// `1.234,5`
@@ -23,7 +23,7 @@ impl fmt::Display for Decimal {
 
 /// A number that was understood.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Number {
+pub(crate) struct Number {
     /// As SQL writes it, without an exponent: `-1234.50`.
     pub plain: String,
     /// Digits after the point.
@@ -58,7 +58,7 @@ pub(crate) fn is_currency(text: &str) -> bool {
 }
 
 /// SQL's spelling of the infinities and NaN that R, Python and PostgreSQL write.
-pub fn not_finite(text: &str) -> Option<&'static str> {
+pub(crate) fn not_finite(text: &str) -> Option<&'static str> {
     match text {
         "NaN" | "nan" => Some("NaN"),
         "Inf" | "inf" | "Infinity" => Some("Infinity"),

@@ -35,7 +35,7 @@ struct Section {
 
 /// A parsed format code.
 #[derive(Clone, Debug, Default)]
-pub struct NumberFormat(Vec<Section>);
+pub(crate) struct NumberFormat(Vec<Section>);
 
 impl NumberFormat {
     /// Parses a format code. Unknown characters count as literal text.

@@ -11,7 +11,7 @@ use super::workbook::{Formulas, Merged};
 
 /// `name=value` of a flag.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Pair(pub String, pub String);
+pub(crate) struct Pair(pub String, pub String);
 
 impl std::str::FromStr for Pair {
     type Err = String;
@@ -34,7 +34,7 @@ fn separator(text: &str) -> Result<char, String> {
 
 /// What happens to a row that may be no data: totals, a repeated header, or an empty row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum Totals {
+pub(crate) enum Totals {
     /// Skip the row.
     Skip,
     /// Import the row as data.
@@ -43,7 +43,7 @@ pub enum Totals {
 
 /// How files are read.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub struct Reading {
+pub(crate) struct Reading {
     /// Character encoding of files without a byte-order mark, such as windows-1252. The default is UTF-8.
     #[arg(long, value_name = "NAME")]
     pub encoding: Option<String>,
@@ -123,7 +123,7 @@ pub struct Reading {
 
 /// An answer to a question: the flag that gives it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub(crate) enum Answer {
     Separator(char),
     Header(u64),
     Skip(u64),
@@ -149,7 +149,7 @@ pub enum Answer {
 }
 
 /// A value as a shell takes it.
-pub fn quoted(value: &str) -> String {
+pub(crate) fn quoted(value: &str) -> String {
     let plain = !value.is_empty() && value.chars().all(|c| c.is_alphanumeric() || matches!(c, '_' | '-' | '.' | ',' | '=' | '/' | ':'));
     if plain { value.to_owned() } else { format!("'{}'", value.replace('\'', "'\\''")) }
 }
@@ -228,7 +228,7 @@ impl Reading {
 
 /// Something that can be read in more than one way.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Question {
+pub(crate) struct Question {
     /// What, and where it stands.
     pub about: String,
     /// The ways: the flag, and what it means here.

@@ -22,7 +22,7 @@ use super::user_types::UserTypes;
 
 /// A column of a table that is there.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TableColumn {
+pub(crate) struct TableColumn {
     /// Its name.
     pub name: String,
     /// Its type in SQL.
@@ -83,7 +83,7 @@ fn has_parts(sql: &str, types: &UserTypes) -> bool {
 
 /// Where a file's column goes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ColumnPlan {
+pub(crate) struct ColumnPlan {
     /// Its place in the file.
     pub source: usize,
     /// Its name there.
@@ -98,7 +98,7 @@ pub struct ColumnPlan {
 
 /// A file that can be loaded.
 #[derive(Clone, Debug)]
-pub struct Plan {
+pub(crate) struct Plan {
     /// The file.
     pub input: Input,
     /// Where its table begins.

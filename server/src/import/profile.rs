@@ -67,11 +67,11 @@ fn is_error(cell: &Cell) -> bool {
 }
 
 /// A value and the row where it stands.
-pub type Example = (u64, String);
+pub(crate) type Example = (u64, String);
 
 /// How a column's values fit one way to read them.
 #[derive(Clone, Debug, Default)]
-pub struct Fit {
+pub(crate) struct Fit {
     /// Values that do.
     pub fits: u64,
     /// Values that do not, and the first of them.
@@ -105,7 +105,7 @@ impl Fit {
 
 /// A column read as numbers.
 #[derive(Clone, Debug, Default)]
-pub struct Numbers {
+pub(crate) struct Numbers {
     /// How many are.
     pub fit: Fit,
     /// One that is written with a fraction, and one that is no whole number.
@@ -144,7 +144,7 @@ pub struct Numbers {
 
 /// A column read as dates.
 #[derive(Clone, Debug, Default)]
-pub struct Dates {
+pub(crate) struct Dates {
     /// How many are.
     pub fit: Fit,
     /// Days, days with times, and those with an offset.
@@ -174,7 +174,7 @@ impl Dates {
 
 /// A column.
 #[derive(Clone, Debug, Default)]
-pub struct Column {
+pub(crate) struct Column {
     /// Its name in the file.
     pub name: String,
     /// A unit that the name tells.
@@ -243,7 +243,7 @@ pub struct Column {
 
 /// A last row that begins like one of totals.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Totals {
+pub(crate) struct Totals {
     /// Where.
     pub row: u64,
     /// Numbers in it, and how many of them are the sum of those above.
@@ -254,7 +254,7 @@ pub struct Totals {
 
 /// All that was counted.
 #[derive(Clone, Debug, Default)]
-pub struct Profile {
+pub(crate) struct Profile {
     /// The columns.
     pub columns: Vec<Column>,
     /// Rows with something in them.
@@ -283,7 +283,7 @@ pub struct Profile {
 
 /// What a row is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Role {
+pub(crate) enum Role {
     /// It is loaded.
     Data,
     /// It has nothing in it.
@@ -295,7 +295,7 @@ pub enum Role {
 }
 
 /// Which rows are data. Every object of JSON is, even an empty one.
-pub fn role(row: &Row, layout: &Layout, reading: &Reading, is_json: bool) -> Role {
+pub(crate) fn role(row: &Row, layout: &Layout, reading: &Reading, is_json: bool) -> Role {
     // In a single column, `""` is how a missing value differs from a blank line.
     let is_quoted_null = layout.names.len() == 1 && matches!(&row.cells[..], [cell] if cell.form == Form::Verbatim);
     let is_kept = reading.empty_rows == Some(options::Totals::Keep) && row.cells.len() >= layout.names.len();

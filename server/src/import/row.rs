@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 /// What is known of a cell's value besides its text.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Form {
+pub(crate) enum Form {
     /// Typed by somebody: what it is has to be found out.
     #[default]
     Written,
@@ -28,7 +28,7 @@ pub enum Form {
 
 /// A cell.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Cell {
+pub(crate) struct Cell {
     /// Its text; empty: there is nothing.
     pub text: String,
     /// What is known of it.
@@ -37,7 +37,7 @@ pub struct Cell {
 
 /// A row.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Row {
+pub(crate) struct Row {
     /// Where it begins: the line of a text file, the row of a sheet, from 1.
     pub number: u64,
     /// Its cells. What is not there is empty.
@@ -75,4 +75,4 @@ impl Row {
 }
 
 /// Takes rows one after the other; `Break`: no more are wanted.
-pub type Taker<'t> = dyn FnMut(&Row) -> anyhow::Result<ControlFlow<()>> + 't;
+pub(crate) type Taker<'t> = dyn FnMut(&Row) -> anyhow::Result<ControlFlow<()>> + 't;

@@ -7,7 +7,7 @@ use super::row::Row;
 
 /// What the rows so far say about a second table.
 #[derive(Clone, Debug, Default)]
-pub struct SecondTable {
+pub(crate) struct SecondTable {
     /// The number of the last row of data, and of the last row that is not blank.
     last_data: Option<u64>,
     last_filled: u64,

@@ -9,7 +9,7 @@ const DAYS_MAX: f64 = 3e6;
 
 /// The date system of a workbook.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Epoch {
+pub(crate) enum Epoch {
     /// Day 1 is 1900-01-01, and day 60 is 1900-02-29, which did not exist.
     Year1900,
     /// Day 0 is 1904-01-01.
@@ -17,7 +17,7 @@ pub enum Epoch {
 }
 
 /// A serial date in ISO form, without the time if that is midnight. `None`: the number is no date of this system.
-pub fn date(serial: f64, epoch: Epoch) -> Option<String> {
+pub(crate) fn date(serial: f64, epoch: Epoch) -> Option<String> {
     let micros = micros(serial).filter(|micros| *micros >= 0)?;
     let (days, time) = (micros / MICROS_PER_DAY, micros % MICROS_PER_DAY);
     let day_zero = match (epoch, days) {
@@ -31,7 +31,7 @@ pub fn date(serial: f64, epoch: Epoch) -> Option<String> {
 }
 
 /// A number of days as hours, minutes and seconds.
-pub fn duration(serial: f64) -> Option<String> {
+pub(crate) fn duration(serial: f64) -> Option<String> {
     micros(serial).map(|micros| format!("{}{}", if micros < 0 { "-" } else { "" }, clock(micros.abs())))
 }
 

@@ -2,7 +2,7 @@
 
 /// A sum.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Sum {
+pub(crate) struct Sum {
     value: i128,
     /// Digits of it behind the point.
     scale: u32,

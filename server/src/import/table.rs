@@ -17,7 +17,7 @@ pub(crate) const NO_SEPARATOR: char = '\u{ff}';
 
 /// How a table's text is cut into fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Dialect {
+pub(crate) struct Dialect {
     /// Between fields.
     pub separator: char,
     /// The first line only names the separator.
@@ -30,7 +30,7 @@ pub struct Dialect {
 const ROWS_LOOKED_AT: usize = 200;
 
 /// Gives the rows of a table.
-pub fn each(text: impl Read, Dialect { separator, hint, quotes }: Dialect, take: &mut Taker<'_>) -> Result<()> {
+pub(crate) fn each(text: impl Read, Dialect { separator, hint, quotes }: Dialect, take: &mut Taker<'_>) -> Result<()> {
     let separator = u8::try_from(separator).context("a separator must be a plain character")?;
     let mut reader = csv::ReaderBuilder::new()
         .has_headers(false)
@@ -73,7 +73,7 @@ pub(crate) fn hinted(sample: &str) -> Option<char> {
 }
 
 /// The separators that cut the beginning of a file into a table, the best first. None: it has one column. `whole`: the sample is all there is.
-pub fn separators(sample: &str, whole: bool, quotes: bool) -> Vec<char> {
+pub(crate) fn separators(sample: &str, whole: bool, quotes: bool) -> Vec<char> {
     let scored = SEPARATORS.map(|separator| (score(sample, Dialect { separator, hint: false, quotes }, whole), separator));
     let best = scored.iter().map(|(score, _)| *score).max().unwrap_or(0);
     scored.iter().filter(|(score, _)| best > 0 && *score == best).map(|(_, separator)| *separator).collect()

@@ -22,7 +22,7 @@ fn invalid(message: String) -> io::Error {
 const RECENT_BYTES: usize = 8;
 
 /// A file's text in UTF-8. What is no character of the encoding is an error that names it: nothing is replaced.
-pub struct Decoded<R> {
+pub(crate) struct Decoded<R> {
     inner: R,
     encoding: &'static Encoding,
     decoder: Decoder,
@@ -147,7 +147,7 @@ enum At {
 /// A table's text as the csv reader counts it right: every line ends with `\n`, a blank line has an empty field, and no spaces stand between a separator and a quote.
 ///
 /// The csv reader drops the quotes of `"Big" monitor`, so such a field is quoted again as a whole.
-pub struct Tidied<R> {
+pub(crate) struct Tidied<R> {
     inner: R,
     separator: u8,
     at: At,

@@ -20,7 +20,7 @@ const IDENTIFIER_NAMES: [&str; 8] = ["version", "release", "phone", "telephone",
 
 /// What a type asks of a value's text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Family {
+pub(crate) enum Family {
     /// Whole numbers.
     Integer,
     /// Exact numbers, with this scale.
@@ -69,17 +69,17 @@ impl Family {
 }
 
 /// The numbers in a type's parentheses.
-pub fn modifiers(sql: &str) -> Vec<i64> {
+pub(crate) fn modifiers(sql: &str) -> Vec<i64> {
     sql.split(['(', ')']).nth(1).unwrap_or_default().split(',').filter_map(|number| number.trim().parse().ok()).collect()
 }
 
 /// A value that cannot be written as its column's type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Misfit;
+pub(crate) struct Misfit;
 
 /// How values are written.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Convert {
+pub(crate) enum Convert {
     /// As they are.
     Text,
     /// As SQL writes numbers.
@@ -165,7 +165,7 @@ fn from_serial(number: &Number, epoch: Epoch) -> Option<String> {
 
 /// A type with all that goes with it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Typed {
+pub(crate) struct Typed {
     /// Its name in SQL.
     pub sql: String,
     /// How values are written for it.
@@ -178,7 +178,7 @@ pub struct Typed {
 
 /// What the whole file says about numbers and dates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Conventions {
+pub(crate) struct Conventions {
     /// In numbers.
     pub decimal: Decimal,
     /// In dates.
@@ -193,7 +193,7 @@ pub struct Conventions {
 
 /// A column that is given a type.
 #[derive(Clone, Copy)]
-pub struct Subject<'c> {
+pub(crate) struct Subject<'c> {
     /// What it holds.
     pub column: &'c Column,
     /// Its name in the table.

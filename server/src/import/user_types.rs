@@ -10,7 +10,7 @@ use super::types::Family;
 
 /// What a user's type is made of. Types are named as in SQL, with their modifiers.
 #[derive(Clone, Debug)]
-pub enum UserType {
+pub(crate) enum UserType {
     /// A domain over this type.
     Domain(String),
     /// A range or multirange type with bounds of this type.
@@ -21,7 +21,7 @@ pub enum UserType {
 
 /// Users' types by name.
 #[derive(Clone, Debug, Default)]
-pub struct UserTypes(pub BTreeMap<String, UserType>);
+pub(crate) struct UserTypes(pub BTreeMap<String, UserType>);
 
 impl UserTypes {
     /// Asks the server for a type and for all types in it.

@@ -14,7 +14,7 @@ use super::serial::{self, Epoch};
 
 /// What formulas hold that were never calculated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum Formulas {
+pub(crate) enum Formulas {
     /// NULL.
     Empty,
     /// The placeholder stored in the workbook: zero or NULL.
@@ -23,7 +23,7 @@ pub enum Formulas {
 
 /// The formulas of a sheet that were never calculated.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Uncalculated {
+pub(crate) struct Uncalculated {
     /// Their rows and columns, sorted.
     pub cells: Vec<(u32, u32)>,
     /// They are read as empty cells.
@@ -32,7 +32,7 @@ pub struct Uncalculated {
 
 /// What happens to cells below and beside the first one of merged cells.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum Merged {
+pub(crate) enum Merged {
     /// The value of the first cell.
     Fill,
     /// NULL.
@@ -43,15 +43,15 @@ pub enum Merged {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sheet {
     /// Its name.
-    pub name: String,
+    pub(crate) name: String,
     /// The sheet is hidden in Excel.
-    pub hidden: bool,
+    pub(crate) hidden: bool,
     /// The most cells that a row of it has something in, of the first rows.
-    pub width: usize,
+    pub(crate) width: usize,
 }
 
 /// An open workbook.
-pub struct Workbook(Xlsx<BufReader<File>>);
+pub(crate) struct Workbook(Xlsx<BufReader<File>>);
 
 /// A number in a time format is a duration below so many days, and a timestamp from there on.
 const DURATION_DAYS_MAX: f64 = 366.0;

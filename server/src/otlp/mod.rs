@@ -37,7 +37,7 @@ static DROPPED: AtomicU64 = AtomicU64::new(0);
 
 /// Flags about traces.
 #[derive(Clone, Debug, clap::Args)]
-pub struct TraceFlags {
+pub(crate) struct TraceFlags {
     /// URL of an OpenTelemetry collector that accepts OTLP over HTTP, for example http://127.0.0.1:4318. The default path is /v1/traces.
     /// Without this flag the node records no traces.
     #[arg(long, value_name = "URL", value_parser = client::parse_endpoint)]

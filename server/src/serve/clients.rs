@@ -21,20 +21,20 @@ const MESSAGE_BYTES_MAX: usize = 256 << 20;
 pub struct ClientFlags {
     /// Address for SQL connections.
     #[arg(long, default_value = "127.0.0.1:26257", help_heading = "Addresses")]
-    pub listen: String,
+    pub(crate) listen: String,
     /// Maximum number of SQL connections.
     #[arg(long, default_value_t = 1000)]
-    pub max_connections: usize,
+    pub(crate) max_connections: usize,
     /// Connections within --max-connections that are reserved for superusers. At most a quarter of --max-connections.
     #[arg(long, default_value_t = 3)]
-    pub superuser_reserved_connections: usize,
+    pub(crate) superuser_reserved_connections: usize,
     /// Time that open transactions get to finish at shutdown, before the node cancels them.
     #[arg(long, value_parser = flags::duration, default_value = "10s")]
-    pub drain_time: Duration,
+    pub(crate) drain_time: Duration,
     /// Time before draining during which the node reports that it is not ready but still accepts clients. Set it to the time that the load
     /// balancer needs to notice. A second signal ends the delay.
     #[arg(long, value_parser = flags::duration, default_value = "0s")]
-    pub shutdown_delay: Duration,
+    pub(crate) shutdown_delay: Duration,
 }
 
 /// Metrics of admission control and of the limits by role.

@@ -25,22 +25,22 @@ use crate::node::Node;
 pub struct ClusterFlags {
     /// Address for node-to-node connections.
     #[arg(long, default_value = "127.0.0.1:26357", help_heading = "Addresses")]
-    pub rpc_listen: String,
+    pub(crate) rpc_listen: String,
     /// Address at which other nodes reach this one, if it differs from --rpc-listen: for example in a container, or with 0.0.0.0.
     #[arg(long, value_name = "HOST:PORT", help_heading = "Addresses")]
-    pub advertise: Option<String>,
+    pub(crate) advertise: Option<String>,
     /// Node-to-node addresses of the other nodes, comma-separated. The list may include this node.
     #[arg(long, value_delimiter = ',', required = true)]
-    pub join: Vec<String>,
+    pub(crate) join: Vec<String>,
     /// File with round-trip times between regions. The node delays its messages to simulate them.
     #[arg(long, help_heading = "Testing on one machine")]
-    pub latency_matrix: Option<PathBuf>,
+    pub(crate) latency_matrix: Option<PathBuf>,
     /// Time after which the cluster replaces the replicas of an unreachable node.
     #[arg(long, value_parser = flags::duration, default_value = "300s")]
-    pub dead_after: Duration,
+    pub(crate) dead_after: Duration,
     /// Requests per second above which a range splits, if they come through several nodes and a split would halve them. 0 disables this.
     #[arg(long, default_value_t = SPLIT_REQUESTS)]
-    pub range_max_requests: u64,
+    pub(crate) range_max_requests: u64,
 }
 
 /// Flags about upgrades, of every node.
@@ -49,7 +49,7 @@ pub struct UpgradeFlags {
     /// Time that all nodes must have run a newer release before the cluster finishes the upgrade. After that, no node can be downgraded.
     /// `meridian upgrade finish` skips the wait.
     #[arg(long, value_parser = flags::duration, default_value = "1h")]
-    pub finish_upgrade_after: Duration,
+    pub(crate) finish_upgrade_after: Duration,
 }
 
 impl ClusterFlags {

@@ -27,29 +27,29 @@ const ADVISE_EVERY: Duration = Duration::from_secs(86_400);
 pub struct SecurityFlags {
     /// Disables TLS and passwords. Anyone who can reach the ports can read and change all data.
     #[arg(long)]
-    pub insecure: bool,
+    pub(crate) insecure: bool,
     /// Directory with ca.crt, node.crt and node.key, as created by `meridian cert`.
     #[arg(long)]
-    pub certs_dir: Option<PathBuf>,
+    pub(crate) certs_dir: Option<PathBuf>,
     /// File whose first line becomes the password of root, if root has none yet. Use ALTER ROLE to change it later.
     #[arg(long, env = "MERIDIAN_ROOT_PASSWORD_FILE")]
-    pub root_password_file: Option<PathBuf>,
+    pub(crate) root_password_file: Option<PathBuf>,
     /// Client authentication rules, in the format of PostgreSQL's pg_hba.conf. By default clients need TLS, and a password or a certificate
     /// from `meridian cert create-client`. Reloaded on SIGHUP.
     #[arg(long)]
-    pub hba_file: Option<PathBuf>,
+    pub(crate) hba_file: Option<PathBuf>,
     /// Maps from names in certificates and tokens to users, in the format of pg_ident.conf. Reloaded on SIGHUP.
     #[arg(long, requires = "hba_file")]
-    pub ident_file: Option<PathBuf>,
+    pub(crate) ident_file: Option<PathBuf>,
     /// File that gets a JSON line for each login and each change to roles, privileges and schemas. `stderr` writes them to the node's log.
     /// Reopened on SIGHUP. Audited operations block while the log is unwritable.
     #[arg(long, value_name = "FILE")]
-    pub audit_log: Option<Target>,
+    pub(crate) audit_log: Option<Target>,
     /// Requires a login for health checks and metrics too, not only for pages that show data.
     #[arg(long)]
-    pub http_login: bool,
+    pub(crate) http_login: bool,
     #[command(flatten, next_help_heading = "Token login")]
-    pub jwt: JwtFlags,
+    pub(crate) jwt: JwtFlags,
 }
 
 /// What keeps the doors of a node.

@@ -39,38 +39,38 @@ const IN_USE_PATIENCE: Duration = Duration::from_secs(5);
 pub struct StoreFlags {
     /// Directory for the node's data. It is created if it does not exist.
     #[arg(long)]
-    pub data_dir: PathBuf,
+    pub(crate) data_dir: PathBuf,
     /// Directory in which COPY may read and write server files, for superusers and members of pg_read_server_files and
     /// pg_write_server_files. By default COPY cannot use server files.
     #[arg(long, value_parser = flags::directory)]
-    pub copy_dir: Option<PathBuf>,
+    pub(crate) copy_dir: Option<PathBuf>,
     /// Memory budget of the node in MiB, including the cache. It is not a hard limit. Near it, statements spill to disk, then wait, then
     /// fail with 53200. The default is 80% of the machine's memory, or of the cgroup's limit if that is lower.
     #[arg(long, help_heading = "Memory")]
-    pub memory_mib: Option<usize>,
+    pub(crate) memory_mib: Option<usize>,
     /// Cache size in MiB. Columns for aggregation get an eighth. Storage blocks and frequently read rows share the rest, by their hit rates.
     /// `auto` is a third of --memory-mib.
     #[arg(long, value_parser = memory::parse_cache_mib, default_value = "auto", help_heading = "Memory")]
-    pub cache_mib: usize,
+    pub(crate) cache_mib: usize,
     /// Disables these caches, comma-separated: rows, runs, dead, columns. Use it to measure how much each one helps a workload.
     #[arg(long, value_delimiter = ',', value_name = "CACHES", help_heading = "Memory")]
-    pub without_cache: Vec<meridian_txn::CacheKind>,
+    pub(crate) without_cache: Vec<meridian_txn::CacheKind>,
     /// Free disk space in MiB below which the node refuses writes.
     #[arg(long, default_value_t = 256)]
-    pub min_free_mib: u64,
+    pub(crate) min_free_mib: u64,
     /// How long old row versions are kept. Must be the same on all nodes.
     #[arg(long, value_parser = flags::duration, default_value = "4h")]
-    pub gc_ttl: Duration,
+    pub(crate) gc_ttl: Duration,
     /// Maximum age of a snapshot that may delay garbage collection. Older transactions fail with 55000. If it does not exceed --gc-ttl,
     /// open transactions never delay garbage collection.
     #[arg(long, value_parser = flags::duration, default_value = "24h")]
-    pub snapshot_age_max: Duration,
+    pub(crate) snapshot_age_max: Duration,
     /// Size in MiB at which a range splits.
     #[arg(long, default_value_t = 512)]
-    pub range_max_mib: u64,
+    pub(crate) range_max_mib: u64,
     /// Time after which small adjacent ranges with little traffic merge. 0 disables merging.
     #[arg(long, value_parser = flags::duration, default_value = "10m")]
-    pub range_merge_after: Duration,
+    pub(crate) range_merge_after: Duration,
 }
 
 /// Has the store remember whether a damaged one lies beside it, so that `init` founds nothing there.

@@ -33,16 +33,16 @@ const FAR: Duration = Duration::from_secs(60);
 pub struct ClockFlags {
     /// Maximum error of this host's clock, for example 5ms. By default the node uses the kernel's error bound, which chrony maintains.
     #[arg(long, value_parser = flags::duration)]
-    pub clock_bound: Option<Duration>,
+    pub(crate) clock_bound: Option<Duration>,
     /// Declares that all nodes run on this host and share its clock.
     #[arg(long, conflicts_with = "clock_bound")]
-    pub shared_host_clock: bool,
+    pub(crate) shared_host_clock: bool,
 }
 
 /// A wrong clock, for tests.
 #[cfg(debug_assertions)]
 #[derive(Clone, Debug, clap::Args)]
-pub struct SkewFlags {
+pub(crate) struct SkewFlags {
     /// Offsets the clock for tests, for example by -3ms. In a cluster, the offset must be within the clock bound.
     #[arg(long, value_parser = flags::skew, default_value = "0ms", allow_hyphen_values = true)]
     pub clock_skew: i64,

@@ -10,14 +10,14 @@ use pgwire::messages::Message;
 use pgwire::messages::data::ParameterDescription;
 
 /// Encodes a message by its codec. A message of ours that does not encode is a bug worth a log line, not a lost connection.
-pub fn put<M: Message>(output: &mut BytesMut, message: &M) {
+pub(crate) fn put<M: Message>(output: &mut BytesMut, message: &M) {
     if let Err(error) = message.encode(output) {
         tracing::error!(%error, "a server message did not encode");
     }
 }
 
 /// ErrorResponse. `severity`: `ERROR` or `FATAL`.
-pub fn error(output: &mut BytesMut, severity: &str, error: &SqlError, encoding: Encoding) {
+pub(crate) fn error(output: &mut BytesMut, severity: &str, error: &SqlError, encoding: Encoding) {
     if let Err(unsayable) = report(output, b'E', severity, error, encoding) {
         // As PostgreSQL: the client learns why it does not learn what was wrong. The new message shows bytes by their numbers.
         let _ = report(output, b'E', severity, &unsayable, encoding);
@@ -25,7 +25,7 @@ pub fn error(output: &mut BytesMut, severity: &str, error: &SqlError, encoding: 
 }
 
 /// NoticeResponse.
-pub fn notice(output: &mut BytesMut, severity: &str, error: &SqlError, encoding: Encoding) -> Result<()> {
+pub(crate) fn notice(output: &mut BytesMut, severity: &str, error: &SqlError, encoding: Encoding) -> Result<()> {
     report(output, b'N', severity, error, encoding)
 }
 
@@ -81,7 +81,7 @@ fn fields(severity: &str, error: &SqlError) -> Vec<(u8, String)> {
 }
 
 /// ReadyForQuery.
-pub fn ready(output: &mut BytesMut, status: TransactionStatus) {
+pub(crate) fn ready(output: &mut BytesMut, status: TransactionStatus) {
     let status = match status {
         TransactionStatus::Idle => b'I',
         TransactionStatus::InTransaction => b'T',
@@ -91,7 +91,7 @@ pub fn ready(output: &mut BytesMut, status: TransactionStatus) {
 }
 
 /// ParameterStatus.
-pub fn parameter(output: &mut BytesMut, name: &str, value: &str, encoding: Encoding) -> Result<()> {
+pub(crate) fn parameter(output: &mut BytesMut, name: &str, value: &str, encoding: Encoding) -> Result<()> {
     framed(output, b'S', |output| {
         string(output, name, encoding)?;
         string(output, value, encoding)
@@ -99,7 +99,7 @@ pub fn parameter(output: &mut BytesMut, name: &str, value: &str, encoding: Encod
 }
 
 /// NotificationResponse.
-pub fn notification(output: &mut BytesMut, notification: &NotificationResponse, encoding: Encoding) -> Result<()> {
+pub(crate) fn notification(output: &mut BytesMut, notification: &NotificationResponse, encoding: Encoding) -> Result<()> {
     framed(output, b'A', |output| {
         output.put_i32(notification.pid);
         string(output, &notification.channel, encoding)?;
@@ -113,14 +113,14 @@ pub(crate) fn known_parameter(output: &mut BytesMut) {
 }
 
 /// CommandComplete.
-pub fn complete(output: &mut BytesMut, tag: &str) {
+pub(crate) fn complete(output: &mut BytesMut, tag: &str) {
     // Tags are ASCII.
     let written = framed(output, b'C', |output| string(output, tag, Encoding::UTF8));
     debug_assert!(written.is_ok());
 }
 
 /// ParameterDescription.
-pub fn parameters(output: &mut BytesMut, types: &[DataType]) {
+pub(crate) fn parameters(output: &mut BytesMut, types: &[DataType]) {
     put(output, &ParameterDescription::new(types.iter().map(|t| t.0).collect()));
 }
 
@@ -206,7 +206,7 @@ pub fn data_row(
 }
 
 /// A message that is nothing but its type byte.
-pub fn bare(output: &mut BytesMut, tag: u8) {
+pub(crate) fn bare(output: &mut BytesMut, tag: u8) {
     output.put_u8(tag);
     output.put_u32(4);
 }
@@ -218,7 +218,7 @@ pub(crate) const BIND_COMPLETE: u8 = b'2';
 /// CloseComplete.
 pub(crate) const CLOSE_COMPLETE: u8 = b'3';
 /// NoData.
-pub const NO_DATA: u8 = b'n';
+pub(crate) const NO_DATA: u8 = b'n';
 /// PortalSuspended.
 pub(crate) const PORTAL_SUSPENDED: u8 = b's';
 /// EmptyQueryResponse.

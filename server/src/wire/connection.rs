@@ -26,7 +26,7 @@ use crate::backup::service::BackupService;
 
 /// Why a connection ended.
 #[derive(Debug, PartialEq, Eq)]
-pub enum End {
+pub(crate) enum End {
     /// Terminate, or the socket closed.
     Client,
     /// The node is draining.
@@ -37,7 +37,7 @@ pub enum End {
 
 /// How the node stands to its clients.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Phase {
+pub(crate) enum Phase {
     /// Clients may stay.
     #[default]
     Serving,

@@ -11,7 +11,7 @@ use meridian_sql::error::{Result, SqlError, SqlState};
 
 /// A client message after start-up.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Frontend {
+pub(crate) enum Frontend {
     /// `Q`
     Query(String),
     /// `P`
@@ -42,7 +42,7 @@ pub enum Frontend {
 
 /// What Describe and Close name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Target {
+pub(crate) enum Target {
     /// A prepared statement.
     Statement(String),
     /// A portal.
@@ -50,12 +50,12 @@ pub enum Target {
 }
 
 /// `08P01` with PostgreSQL's words.
-pub fn violation(message: impl Into<String>) -> SqlError {
+pub(crate) fn violation(message: impl Into<String>) -> SqlError {
     SqlError::new(SqlState::PROTOCOL_VIOLATION, message)
 }
 
 /// Decodes the body of a message with type byte `tag` from a client of this encoding.
-pub fn decode(tag: u8, body: Bytes, encoding: Encoding) -> Result<Frontend> {
+pub(crate) fn decode(tag: u8, body: Bytes, encoding: Encoding) -> Result<Frontend> {
     let mut body = Body { bytes: body, encoding };
     let message = match tag {
         b'Q' => Frontend::Query(body.string()?),
@@ -109,7 +109,7 @@ fn bind(body: &mut Body) -> Result<Frontend> {
 }
 
 /// A body with checked reads.
-pub struct Body {
+pub(crate) struct Body {
     /// What is left of it.
     pub bytes: Bytes,
     /// What its strings are in.

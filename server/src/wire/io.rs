@@ -15,7 +15,7 @@ use super::frontend::{Frontend, decode, violation};
 use super::socket::{Line, Outbox, Socket, Stream};
 
 /// Output beyond this is sent without waiting for Sync.
-pub const FLUSH_BYTES: usize = 64 * 1024;
+pub(crate) const FLUSH_BYTES: usize = 64 * 1024;
 /// Longest message before authentication, in bytes (PostgreSQL: 10,000 for start-up, 65,535 for SASL).
 pub(crate) const MAX_STARTUP_BYTES: usize = 10_000;
 /// What an idle connection keeps of each buffer.
@@ -39,7 +39,7 @@ struct Refused {
 }
 
 /// One client's byte streams.
-pub struct ClientIo {
+pub(crate) struct ClientIo {
     socket: Socket,
     input: BytesMut,
     /// Encoded messages not yet sent.
@@ -53,7 +53,7 @@ pub struct ClientIo {
 }
 
 /// A socket failure as an error; the client will hardly read it.
-pub fn lost(error: std::io::Error) -> SqlError {
+pub(crate) fn lost(error: std::io::Error) -> SqlError {
     SqlError::new(SqlState::CONNECTION_FAILURE, format!("connection to client lost: {error}"))
 }
 

@@ -62,7 +62,7 @@ pub struct WireConfig {
 
 /// Counters of the SQL port.
 #[derive(Debug, Default)]
-pub struct WireCounters {
+pub(crate) struct WireCounters {
     /// Sessions now.
     pub connections: AtomicUsize,
     /// Clients ever.
@@ -89,7 +89,7 @@ pub struct SqlListener {
     database: Arc<Database>,
     config: WireConfig,
     /// Figures for metrics.
-    pub counters: WireCounters,
+    pub(crate) counters: WireCounters,
     lobby: Arc<LoginSlots>,
     sessions: Sessions,
     phase: watch::Sender<Phase>,
@@ -157,7 +157,7 @@ impl SqlListener {
     }
 
     /// Cancels what a session of this node is at, as a cancel request asks for it; `false` if there is none with this process id and secret.
-    pub fn cancel(&self, pid: i32, secret: &[u8]) -> bool {
+    pub(crate) fn cancel(&self, pid: i32, secret: &[u8]) -> bool {
         self.sessions.cancel(pid, secret)
     }
 

@@ -34,13 +34,13 @@ struct PendingClients {
 }
 
 /// The places.
-pub struct LoginSlots {
+pub(crate) struct LoginSlots {
     places: usize,
     clients: Mutex<PendingClients>,
 }
 
 /// A place, until it is dropped.
-pub struct LoginSlot {
+pub(crate) struct LoginSlot {
     slots: Arc<LoginSlots>,
     number: u64,
     leave: Arc<Notify>,

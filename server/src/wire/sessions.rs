@@ -32,13 +32,13 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 const NODE_MASK: i32 = 0x3ff;
 
 /// The node whose session has this process id, if the cluster has no more than 1,024 nodes.
-pub fn node_of(pid: i32) -> u32 {
+pub(crate) fn node_of(pid: i32) -> u32 {
     (pid >> PID_BITS & NODE_MASK) as u32 + 1
 }
 
 /// What a session is at, as far as others must know.
 #[derive(Debug, Default)]
-pub struct Work {
+pub(crate) struct Work {
     /// Odd while a message is being answered, another number for each.
     turn: AtomicU64,
     /// `client_connection_check_interval` in milliseconds.
@@ -59,7 +59,7 @@ impl Work {
 }
 
 /// A message is being answered.
-pub struct Answering<'a>(&'a Work);
+pub(crate) struct Answering<'a>(&'a Work);
 
 impl Drop for Answering<'_> {
     fn drop(&mut self) {
@@ -80,7 +80,7 @@ struct Entry {
 }
 
 /// All sessions of a port.
-pub struct Sessions {
+pub(crate) struct Sessions {
     /// What the process ids of this node begin with.
     node: i32,
     next: AtomicI32,

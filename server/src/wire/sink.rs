@@ -20,7 +20,7 @@ use super::io::ClientIo;
 const LOADER_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A sink over one client. In the extended protocol the fields were described already, so `begin` sends nothing.
-pub struct WireSink<'a> {
+pub(crate) struct WireSink<'a> {
     io: &'a mut ClientIo,
     extended: bool,
     /// The columns as the client bound them (extended protocol): their formats are what rows are written in.

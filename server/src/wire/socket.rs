@@ -24,13 +24,13 @@ use tokio_rustls::server::TlsStream;
 use super::backend;
 
 /// A client's TCP stream.
-pub struct Stream {
+pub(crate) struct Stream {
     read: OwnedReadHalf,
     write: Arc<OwnedWriteHalf>,
 }
 
 /// A client's socket, plain or under TLS.
-pub enum Socket {
+pub(crate) enum Socket {
     /// Plain TCP.
     Plain(Stream, Arc<Outbox>),
     /// TLS.
@@ -38,7 +38,7 @@ pub enum Socket {
 }
 
 /// The sending side of a plain socket. `held` is sent before anything else: answers that wait for company, or the rest of some that the socket did not take at once.
-pub struct Outbox {
+pub(crate) struct Outbox {
     write: Arc<OwnedWriteHalf>,
     held: Mutex<BytesMut>,
 }
@@ -203,14 +203,14 @@ pub(crate) async fn sending_before_waits<T>(outbox: Option<Arc<Outbox>>, mut wor
 
 /// A client's socket as others than its session see it.
 #[derive(Clone)]
-pub struct Line {
+pub(crate) struct Line {
     write: Arc<OwnedWriteHalf>,
     outbox: Option<Arc<Outbox>>,
 }
 
 /// What can be said of the other end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OtherEnd {
+pub(crate) enum OtherEnd {
     /// Nothing speaks against it.
     There,
     /// It sends nothing more. A client that closed its socket looks like this, and one that has only said all it had to say.

@@ -15,7 +15,7 @@ use tokio::runtime::Handle;
 const WAKE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Starts the thread. It ends when it holds the last reference to `at_work`, the count of active clients.
-pub fn start(at_work: Arc<AtomicUsize>, runtime: Handle) {
+pub(crate) fn start(at_work: Arc<AtomicUsize>, runtime: Handle) {
     let watch = move || {
         while Arc::strong_count(&at_work) > 1 {
             active_clients::set(at_work.load(Ordering::Relaxed));

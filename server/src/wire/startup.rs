@@ -22,7 +22,7 @@ const CANCEL_REQUEST: u32 = 80_877_102;
 const PROTOCOL: i32 = 3 << 16;
 
 /// What the first packets of a connection turned out to be.
-pub enum Opening {
+pub(crate) enum Opening {
     /// A client that wants a session; not yet authenticated.
     Session(Box<ClientIo>, SessionStart),
     /// A cancel request: process id and secret.
@@ -32,7 +32,7 @@ pub enum Opening {
 }
 
 /// Answers TLS and GSS requests until a start-up or cancel packet comes.
-pub async fn open(stream: Stream, place: &LoginSlot, tls: Option<&TlsAcceptor>, require_tls: bool) -> Result<Opening> {
+pub(crate) async fn open(stream: Stream, place: &LoginSlot, tls: Option<&TlsAcceptor>, require_tls: bool) -> Result<Opening> {
     let mut io = Box::new(ClientIo::new(first_socket(stream, place, tls).await?, MAX_STARTUP_BYTES));
     // Each request may be made once: more is a client playing games.
     for _ in 0..3 {

@@ -38,7 +38,7 @@ pub struct JobSpec {
     /// Text for `SHOW JOBS`.
     pub description: String,
     /// When it runs.
-    pub schedule: Schedule,
+    pub(crate) schedule: Schedule,
     /// Arguments for its handler. A job whose input changes starts again.
     pub input: Vec<u8>,
 }

@@ -28,9 +28,9 @@ const SEEK_VISITS: usize = 32;
 #[derive(Clone, Copy, Debug)]
 pub struct CollectLimits {
     /// Versions removed at most.
-    pub removals_max: usize,
+    pub(crate) removals_max: usize,
     /// Versions looked at, at most (checked between keys).
-    pub visits_max: usize,
+    pub(crate) visits_max: usize,
 }
 
 impl Default for CollectLimits {
@@ -45,7 +45,7 @@ pub struct Collected {
     /// Versions whose removal was added to the batch.
     pub removed: usize,
     /// Versions looked at.
-    pub visited: usize,
+    pub(crate) visited: usize,
     /// Where to go on; `None` when the span is done.
     pub resume: Option<Key>,
 }

@@ -151,7 +151,7 @@ pub(super) mod tests {
     use super::*;
 
     /// Writes records as RocksDB does.
-    pub fn write(records: &[Vec<u8>]) -> Vec<u8> {
+    pub(crate) fn write(records: &[Vec<u8>]) -> Vec<u8> {
         let mut file = Vec::new();
         for record in records {
             let (mut rest, mut first) = (record.as_slice(), true);

@@ -758,6 +758,6 @@ fn translate(error: rocksdb::Error) -> StorageError {
 }
 
 /// Opens the store and hands it out as the disk seam.
-pub fn open(dir: impl AsRef<Path>, options: &RocksOptions) -> Result<Arc<dyn Engine>> {
+pub(crate) fn open(dir: impl AsRef<Path>, options: &RocksOptions) -> Result<Arc<dyn Engine>> {
     Ok(Arc::new(RocksEngine::open(dir, options)?))
 }

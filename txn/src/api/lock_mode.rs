@@ -51,7 +51,7 @@ impl LockMode {
     }
 
     /// Whether a holder of this mode keeps out every mode that `other` does.
-    pub fn covers(self, other: LockMode) -> bool {
+    pub(crate) fn covers(self, other: LockMode) -> bool {
         LockMode::ALL.into_iter().all(|mode| self.conflicts(mode) || !other.conflicts(mode))
     }
 

@@ -27,7 +27,7 @@ struct Entry {
 
 /// The writes of a transaction.
 #[derive(Debug, Default)]
-pub struct WriteBuffer {
+pub(crate) struct WriteBuffer {
     keys: BTreeMap<Key, SmallVec<[Entry; 1]>>,
     undo: Vec<(u64, Key)>,
     seq: u64,
@@ -39,7 +39,7 @@ pub struct WriteBuffer {
 
 /// The writes of one key that leave the buffer.
 #[derive(Debug)]
-pub struct Drained {
+pub(crate) struct Drained {
     pub key: Key,
     /// What the first of them expected.
     pub expect: Expect,

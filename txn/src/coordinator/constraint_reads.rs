@@ -16,7 +16,7 @@ use crate::request::{PointRead, SpanRead};
 
 /// The reads, each with the position of the write buffer at which it was made.
 #[derive(Debug, Default)]
-pub struct ConstraintReads {
+pub(crate) struct ConstraintReads {
     points: Vec<(u64, PointRead)>,
     spans: Vec<(u64, SpanRead)>,
 }

@@ -10,7 +10,7 @@ use super::*;
 #[derive(Clone, Copy, Debug)]
 pub struct StatementState {
     /// What plain reads see.
-    pub view: View,
+    pub(crate) view: View,
     glances: bool,
     insists: bool,
     unbroken_locks: bool,

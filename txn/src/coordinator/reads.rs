@@ -24,7 +24,7 @@ use crate::request::{PointRead, Reads, SpanRead, VersionId};
 
 /// A key as read.
 #[derive(Clone, Debug)]
-pub struct Point {
+pub(crate) struct Point {
     /// Which version.
     pub version: Option<VersionId>,
     columns: Columns,
@@ -95,7 +95,7 @@ const LISTS_REMEMBERED: usize = 8;
 
 /// All reads of one attempt.
 #[derive(Debug, Default)]
-pub struct ReadSet {
+pub(crate) struct ReadSet {
     points: BTreeMap<Key, Point>,
     /// Points that no lock keeps.
     unlocked: usize,

@@ -31,7 +31,7 @@ const UNLOCKED_KEYS: usize = 16_384;
 
 /// What the commit checks of a lock beside the locked row, least first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum LockCheck {
+pub(crate) enum LockCheck {
     /// Nothing: the lock only avoids conflicts.
     None,
     /// A child's lock on its parent: it is taken again if it was lost.
@@ -44,7 +44,7 @@ pub enum LockCheck {
 
 /// A lock that the transaction was granted.
 #[derive(Clone, Copy, Debug)]
-pub struct RowLock {
+pub(crate) struct RowLock {
     /// How strong.
     pub strength: LockStrength,
     /// The hint that the first grant was answered with (see `leaseholder::lock_checks`).

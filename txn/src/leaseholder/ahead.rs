@@ -41,7 +41,7 @@ const WANTED: Duration = Duration::from_secs(30);
 
 /// When a reader elsewhere was last heard of; `None`: nobody closes ahead.
 #[derive(Debug, Default)]
-pub struct Readers(Mutex<Option<Instant>>);
+pub(crate) struct Readers(Mutex<Option<Instant>>);
 
 impl Readers {
     /// Notes a sign of a reader elsewhere. Answers whether it is the first.

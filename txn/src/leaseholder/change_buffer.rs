@@ -19,7 +19,7 @@ const LAG_MAX: Duration = Duration::from_secs(10);
 
 /// The buffer of one lease.
 #[derive(Debug, Default)]
-pub struct ChangeBuffer(Option<Started>);
+pub(crate) struct ChangeBuffer(Option<Started>);
 
 #[derive(Debug)]
 struct Started {

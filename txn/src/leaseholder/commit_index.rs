@@ -16,10 +16,10 @@ const SCANNED_MAX: usize = 1 << 16;
 const ORDERED_MAX: usize = 1 << 18;
 
 /// A position, and the attempt that has it.
-pub type EntryId = (Timestamp, AttemptId);
+pub(crate) type EntryId = (Timestamp, AttemptId);
 
 #[derive(Debug, Default)]
-pub struct CommitIndex {
+pub(crate) struct CommitIndex {
     /// Each with its anchor, and the latches of its proposal. Some were never applied, or have been stamped again.
     waiting: BTreeMap<EntryId, (Key, Option<LatchId>)>,
     /// `waiting` has all entries up to this position.

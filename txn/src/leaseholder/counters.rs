@@ -72,7 +72,7 @@ const HANDED_MAX: usize = 4096;
 
 /// A counter in memory.
 #[derive(Clone, Debug)]
-pub struct Counter {
+pub(crate) struct Counter {
     /// The last number given out.
     last: i64,
     /// How many after it the row covers, counted by `rule` (S1).
@@ -105,7 +105,7 @@ enum Extension {
 
 /// What a counter's row says since it was written.
 #[derive(Debug)]
-pub enum Says {
+pub(crate) enum Says {
     /// What was given out, and no more: memory has nothing to add.
     Exactly,
     /// This much.
@@ -116,7 +116,7 @@ pub enum Says {
 
 /// A counter on its way to the next leaseholder.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Carried {
+pub(crate) struct Carried {
     key: Key,
     last: i64,
     ahead: u64,
@@ -128,7 +128,7 @@ pub struct Carried {
 
 /// The counters of one range.
 #[derive(Debug, Default)]
-pub struct Counters {
+pub(crate) struct Counters {
     by_key: BTreeMap<Key, Counter>,
 }
 

@@ -20,7 +20,7 @@ const COARSE_ROUNDS: u32 = 4;
 
 /// How far collection has come under one lease.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum GcProgress {
+pub(crate) enum GcProgress {
     #[default]
     NewLease,
     /// A scan of the whole range is due.

@@ -9,7 +9,7 @@ use meridian_storage::Span;
 
 /// The stretch of one range that is known to be free.
 #[derive(Debug, Default)]
-pub struct IntentFreeSpan {
+pub(crate) struct IntentFreeSpan {
     free: Option<Span>,
     /// Times that intents have appeared.
     laid: u64,
@@ -17,7 +17,7 @@ pub struct IntentFreeSpan {
 
 /// What has been laid when a look began.
 #[derive(Clone, Copy, Debug)]
-pub struct Since(u64);
+pub(crate) struct Since(u64);
 
 impl IntentFreeSpan {
     /// Intents are about to appear.

@@ -10,7 +10,7 @@ const COMMITS: usize = 8;
 const LOOKBACK: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
-pub struct LastCommits {
+pub(crate) struct LastCommits {
     /// The newest last.
     timestamps: [Timestamp; COMMITS],
 }

@@ -13,11 +13,11 @@ use meridian_storage::{Key, Span};
 use tokio::sync::oneshot;
 
 /// Identifies a set of latches, unique on the node.
-pub type LatchId = u64;
+pub(crate) type LatchId = u64;
 
 /// What a request latches.
 #[derive(Debug, Default)]
-pub struct LatchSpec {
+pub(crate) struct LatchSpec {
     /// Keys about to change.
     pub writes: Vec<Key>,
     /// The keys are many, and ascend: the set keeps them to itself, and not among those of all other sets.
@@ -38,7 +38,7 @@ struct Held {
 
 /// The latches held in one range.
 #[derive(Debug, Default)]
-pub struct Latches {
+pub(crate) struct Latches {
     writes: BTreeMap<Key, LatchId>,
     /// Sets with many keys to write, which ascend.
     large: Vec<LatchId>,

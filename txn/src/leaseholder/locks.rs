@@ -40,7 +40,7 @@ const AWAITED_CHECKS: usize = 4;
 pub(crate) const WAITERS_MAX: usize = 10_000;
 
 /// Whether two attempts cannot hold these at the same time.
-pub fn conflicts(a: LockStrength, b: LockStrength) -> bool {
+pub(crate) fn conflicts(a: LockStrength, b: LockStrength) -> bool {
     use LockStrength::*;
     matches!((a.min(b), a.max(b)), (_, Update) | (Share | NoKeyUpdate, NoKeyUpdate))
 }
@@ -130,11 +130,11 @@ impl Entry {
 
 /// Another attempt holds the row against a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Held;
+pub(crate) struct Held;
 
 /// A place in a queue.
 #[derive(Debug)]
-pub struct Queued {
+pub(crate) struct Queued {
     /// Identifies the place.
     pub id: u64,
     /// Resolves `Ok` when the lock is granted, `Err` when the range is not served here any more or the attempt was ended.
@@ -143,7 +143,7 @@ pub struct Queued {
 
 /// The answer to a request for a lock.
 #[derive(Debug)]
-pub enum Acquired {
+pub(crate) enum Acquired {
     /// It is held now.
     Granted,
     /// Another attempt is in the way, and the request was not to wait.
@@ -156,7 +156,7 @@ pub enum Acquired {
 
 /// The locks of one range.
 #[derive(Debug, Default)]
-pub struct LockTable {
+pub(crate) struct LockTable {
     entries: BTreeMap<Key, Entry>,
     held: FxHashMap<AttemptId, Vec<Key>>,
     next: u64,
@@ -170,7 +170,7 @@ pub struct LockTable {
 const ENDED_MAX: usize = 16;
 
 /// The epochs of a table and of its holders, in the order of [`LockTable::hand_over`].
-pub type Epochs = (Timestamp, Vec<Timestamp>);
+pub(crate) type Epochs = (Timestamp, Vec<Timestamp>);
 
 impl LockTable {
     /// The empty table of a lease that begins at `epoch` without a hand-over.

@@ -29,7 +29,7 @@ pub(super) enum Mode {
 
 /// A read to repeat where it may wait.
 #[derive(Clone, Debug)]
-pub enum Miss {
+pub(crate) enum Miss {
     Get(Space, Vec<u8>),
     First(Space, Box<Bounds>),
     Walk(Box<Walk>),
@@ -37,7 +37,7 @@ pub enum Miss {
 
 /// The moves of a cursor since its last seek.
 #[derive(Clone, Debug)]
-pub struct Walk {
+pub(crate) struct Walk {
     pub space: Space,
     pub bounds: Bounds,
     pub seek: Seek,
@@ -47,7 +47,7 @@ pub struct Walk {
 }
 
 #[derive(Clone, Debug)]
-pub enum Seek {
+pub(crate) enum Seek {
     First,
     Last,
     AtOrAbove(Vec<u8>),

@@ -43,7 +43,7 @@ use crate::request::{Refusal, storage_error};
 
 /// Why a request cannot go on now.
 #[derive(Debug)]
-pub enum Blocked {
+pub(crate) enum Blocked {
     /// Another request is being evaluated or applied there.
     Latch(oneshot::Receiver<()>),
     /// Others write in spans that the request needs as a whole.
@@ -84,7 +84,7 @@ impl From<meridian_storage::StorageError> for Blocked {
 
 /// What the mutex guards.
 #[derive(Debug)]
-pub struct Inner {
+pub(crate) struct Inner {
     /// The keys served.
     pub span: Span,
     /// The lease is gone or being handed over: nothing is served any more.
@@ -125,7 +125,7 @@ pub struct Inner {
 
 /// One range as its leaseholder serves it. A new lease is a new `RangeState`, and so is a range that has taken in another one.
 #[derive(Debug)]
-pub struct RangeState {
+pub(crate) struct RangeState {
     /// The range.
     pub id: RangeId,
     /// Its replica here.
@@ -493,7 +493,7 @@ impl Inner {
 
 /// Latches held; dropping releases them.
 #[derive(Debug)]
-pub struct LatchGuard {
+pub(crate) struct LatchGuard {
     state: Arc<RangeState>,
     id: LatchId,
     flight: Option<Timestamp>,
@@ -521,7 +521,7 @@ impl Drop for LatchGuard {
 
 /// What happens once a command is applied.
 #[derive(Debug, Default)]
-pub struct After {
+pub(crate) struct After {
     /// Keys whose intents are gone or moved. The attempts that wait for them look again.
     pub resolved: Vec<Key>,
     /// The same for all intents of an attempt in a span.
@@ -542,7 +542,7 @@ pub struct After {
 
 /// A command on its way. If its caller goes away the latches stay until the outcome is known, or a reader could look
 /// where something is about to appear.
-pub struct OnItsWay {
+pub(crate) struct OnItsWay {
     future: Option<BoxFuture<'static, Result<Applied, ProposeError>>>,
     latches: Option<LatchGuard>,
     after: After,

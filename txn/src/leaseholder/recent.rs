@@ -26,7 +26,7 @@ struct Piece {
 
 /// The latest writes of one lease.
 #[derive(Debug)]
-pub struct RecentWrites {
+pub(crate) struct RecentWrites {
     /// Nothing was written above this, but for what is in `latest`.
     highest: Timestamp,
     /// From where on all writes are noted.

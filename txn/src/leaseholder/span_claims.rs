@@ -20,7 +20,7 @@ const CLAIM_AFTER: Duration = Duration::from_millis(10);
 
 /// What such a request waits for.
 #[derive(Debug)]
-pub struct Writers {
+pub(crate) struct Writers {
     /// The end of the first one that it has met.
     first: oneshot::Receiver<()>,
     spans: Vec<Span>,

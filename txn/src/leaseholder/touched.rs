@@ -42,7 +42,7 @@ impl RangeState {
 }
 
 /// The keys of a request, copied: a slice would keep all of its message in memory. `None`: what follows from another request, which has been counted.
-pub fn touched(request: &Request) -> Option<Touched> {
+pub(crate) fn touched(request: &Request) -> Option<Touched> {
     match request.bare() {
         Request::Get { gets } => reach(gets.iter().map(|get| &get.key), false),
         Request::Scan(scan) => Some(of_scan(scan)),

@@ -136,7 +136,7 @@ impl Generation {
 
 /// Up to when each key of a range has been read.
 #[derive(Clone, Debug)]
-pub struct TimestampCache {
+pub(crate) struct TimestampCache {
     low: Timestamp,
     young: Generation,
     old: Generation,

@@ -13,7 +13,7 @@ const ROW_CACHE_DIVISOR: usize = 10;
 const GRANULE: usize = 1024;
 
 #[derive(Debug)]
-pub struct MarkBudget {
+pub(crate) struct MarkBudget {
     limit: AtomicUsize,
     used: AtomicUsize,
     /// Notified while three quarters are used.

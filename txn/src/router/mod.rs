@@ -127,7 +127,7 @@ pub(crate) enum SendError {
 }
 
 /// The router of one node.
-pub struct Router {
+pub(crate) struct Router {
     pub(crate) node: NodeId,
     pub(crate) clock: Clock,
     pub(crate) tasks: TaskGroup,

@@ -100,7 +100,7 @@ struct Sessions {
 
 /// The live attempts of one node.
 #[derive(Debug, Default)]
-pub struct Registry {
+pub(crate) struct Registry {
     /// A shard of these is locked before one of `sessions`.
     attempts: Sharded<BTreeMap<AttemptId, Entry>>,
     sessions: Sharded<Sessions>,

@@ -7,7 +7,7 @@ use crate::frame::gateway::Gateway;
 
 /// What a snapshot of the bank shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Books {
+pub(crate) struct Books {
     /// Accounts that were made.
     pub accounts_made: i64,
     /// Money that was put in.
@@ -40,7 +40,7 @@ impl Books {
 }
 
 /// Reads the books and prints what is wrong. Answers whether nothing is.
-pub async fn check(url: &Gateway) -> Result<bool> {
+pub(crate) async fn check(url: &Gateway) -> Result<bool> {
     let session = Session::connect(url).await?;
     session.client.batch_execute("begin isolation level repeatable read read only").await?;
     let made =

@@ -20,7 +20,7 @@ use crate::frame::stats::Stats;
 use crate::frame::tables::Schema;
 
 /// Kinds of transactions, in the order of the figures.
-pub const KINDS: [&str; 2] = ["transfer", "audit"];
+pub(crate) const KINDS: [&str; 2] = ["transfer", "audit"];
 /// What each account has at first.
 const FIRST_BALANCE: i64 = 1_000;
 /// The most that a transfer moves.
@@ -42,7 +42,7 @@ const WRITE: &str = "update bank_accounts set balance = $2 where id = $1";
 const TOTAL: &str = "select count(*), sum(balance)::int8 from bank_accounts";
 
 /// Makes the accounts, unless they are there. Answers the rows loaded.
-pub async fn init(urls: &[Gateway], accounts: u64, connections: usize) -> Result<u64> {
+pub(crate) async fn init(urls: &[Gateway], accounts: u64, connections: usize) -> Result<u64> {
     let session = Session::connect(&urls[0]).await?;
     SCHEMA.create(&session).await?;
     let mut missing = Vec::new();
@@ -74,7 +74,7 @@ async fn load(session: &Session, part: Numbers) -> Result<u64, Error> {
 
 /// What a run does.
 #[derive(Clone, Copy, Debug)]
-pub struct Options {
+pub(crate) struct Options {
     /// Audits of a hundred transactions.
     pub audit_percent: u32,
     /// Whether rows are locked when they are read.
@@ -82,7 +82,7 @@ pub struct Options {
 }
 
 /// Runs transfers and audits. An audit that finds another total is an error of this name in the figures.
-pub async fn measure(run_options: &RunOptions, options: Options) -> Result<Outcome> {
+pub(crate) async fn measure(run_options: &RunOptions, options: Options) -> Result<Outcome> {
     let urls = &run_options.urls;
     let session = Session::connect(&urls[0]).await?;
     SCHEMA.ensure_own(&session).await?;

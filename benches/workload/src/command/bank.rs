@@ -44,7 +44,7 @@ pub enum BankCommand {
 }
 
 /// Does what was asked. Answers whether all is well.
-pub async fn run(command: BankCommand) -> Result<bool> {
+pub(crate) async fn run(command: BankCommand) -> Result<bool> {
     match command {
         BankCommand::Init { target, connections, accounts } => {
             let began = std::time::Instant::now();

@@ -52,7 +52,7 @@ pub enum CostCommand {
 }
 
 /// Does what was asked.
-pub async fn run(command: CostCommand) -> Result<bool> {
+pub(crate) async fn run(command: CostCommand) -> Result<bool> {
     match command {
         CostCommand::Measure { urls, https, topology, epsilon, round_trip, duration, samples, json } => {
             let options = cost::measure::Options {

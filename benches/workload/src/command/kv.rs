@@ -55,7 +55,7 @@ pub enum KvCommand {
 }
 
 /// Does what was asked. Answers whether all is well.
-pub async fn run(command: KvCommand) -> Result<bool> {
+pub(crate) async fn run(command: KvCommand) -> Result<bool> {
     match command {
         KvCommand::Init { target, connections, keys, value_bytes, seed } => {
             let began = std::time::Instant::now();

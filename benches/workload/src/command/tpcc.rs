@@ -157,7 +157,7 @@ pub struct Terminals {
 }
 
 /// Does what was asked. Answers whether all is well.
-pub async fn run(command: TpccCommand) -> Result<bool> {
+pub(crate) async fn run(command: TpccCommand) -> Result<bool> {
     match command {
         TpccCommand::Init { target, warehouses, loading, split, by_region, scatter } => {
             let (gateways, began) = (target.gateways()?, Instant::now());

@@ -55,7 +55,7 @@ pub enum TpchCommand {
 }
 
 /// Does what was asked. Answers whether all is well.
-pub async fn run(command: TpchCommand) -> Result<bool> {
+pub(crate) async fn run(command: TpchCommand) -> Result<bool> {
     match command {
         TpchCommand::Init { target, connections, scale, seed } => {
             let began = std::time::Instant::now();

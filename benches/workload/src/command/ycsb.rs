@@ -39,7 +39,7 @@ pub enum YcsbCommand {
 }
 
 /// Does what was asked. Answers whether all is well.
-pub async fn run(command: YcsbCommand) -> Result<bool> {
+pub(crate) async fn run(command: YcsbCommand) -> Result<bool> {
     match command {
         YcsbCommand::Init { target, connections, records, seed } => {
             let began = std::time::Instant::now();

@@ -33,7 +33,7 @@ const MICROS_MAX: u64 = 60_000_000;
 
 /// What to measure.
 #[derive(Clone, Debug)]
-pub struct Options {
+pub(crate) struct Options {
     /// One URL a node; the node's number is the place in the list, from 1.
     pub urls: Vec<Gateway>,
     /// One HTTP address a node, `host:port`.
@@ -51,7 +51,7 @@ pub struct Options {
 }
 
 /// Runs the operations against a fresh cluster. A turn during which leases moved does not count.
-pub async fn measure(options: &Options) -> Result<Outcome> {
+pub(crate) async fn measure(options: &Options) -> Result<Outcome> {
     if options.urls.len() < 2 || options.urls.len() != options.https.len() {
         bail!("name at least two nodes, each with its URL and its HTTP address");
     }

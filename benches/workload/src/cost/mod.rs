@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 /// The figures of one cluster.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Outcome {
+pub(crate) struct Outcome {
     /// Which arrangement of replicas.
     pub topology: String,
     /// The bound on the clock's error that the nodes work with, in milliseconds.
@@ -33,7 +33,7 @@ pub struct Outcome {
 
 /// The figures of one operation.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Figures {
+pub(crate) struct Figures {
     /// Which.
     pub name: String,
     /// How often it ran.

@@ -26,7 +26,7 @@ const STATEMENTS: [&str; 4] = [INSERT, UPDATE, SELECT, PAST];
 
 /// An operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Operation {
+pub(crate) enum Operation {
     /// Inserts a row, outside a block.
     Insert,
     /// Reads a row and writes it, in a block.
@@ -82,7 +82,7 @@ impl Operation {
 }
 
 /// The sessions that the operations need, and the first ids of the ranges that they touch.
-pub struct Stage {
+pub(crate) struct Stage {
     /// Is timed.
     pub client: Session,
     /// Somebody else at the same gateway.

@@ -32,7 +32,7 @@ fn round_trip(outcomes: &[&Outcome]) -> Option<(f64, &'static str)> {
 }
 
 /// Tables: latency by ε, and what of it were the reply rule and validation.
-pub fn markdown(outcomes: &[Outcome]) -> String {
+pub(crate) fn markdown(outcomes: &[Outcome]) -> String {
     let mut out = String::new();
     for (topology, of) in by_topology(outcomes) {
         let trip = round_trip(&of).map_or_else(String::new, |(ms, what)| format!("; {what} {ms:.1} ms"));
@@ -68,7 +68,7 @@ fn short(ms: f64) -> String {
 }
 
 /// One panel a topology: median latency by ε, one line an operation.
-pub fn plot(outcomes: &[Outcome]) -> String {
+pub(crate) fn plot(outcomes: &[Outcome]) -> String {
     let by_topology = by_topology(outcomes);
     let mut epsilons: Vec<f64> = outcomes.iter().map(|o| o.epsilon_ms).collect();
     epsilons.sort_by(f64::total_cmp);

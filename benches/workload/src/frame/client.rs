@@ -22,7 +22,7 @@ const OPENING_MAX: usize = 32;
 
 /// How a transaction ended that the server let through.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Done {
+pub(crate) enum Done {
     /// Committed.
     Committed,
     /// Rolled back, as the workload asks for.
@@ -32,7 +32,7 @@ pub enum Done {
 }
 
 /// The state of one emulated user of a workload.
-pub trait User: Send + Sync + 'static {
+pub(crate) trait User: Send + Sync + 'static {
     /// A transaction with its parameters: those stay the same when it has to begin again.
     type Work: Send + Sync;
 
@@ -71,7 +71,7 @@ pub struct Client<U> {
 }
 
 /// `count` users, dealt to the gateways in turn, each with a connection and randomness of its own.
-pub async fn clients<U: User>(
+pub(crate) async fn clients<U: User>(
     gateways: &[Gateway],
     count: usize,
     seed: u64,
@@ -97,7 +97,7 @@ pub(crate) fn seed_of(seed: u64, n: usize) -> u64 {
 
 impl<U: User> Client<U> {
     /// Its loop, to be run.
-    pub fn task(self, stats: Stats) -> Task {
+    pub(crate) fn task(self, stats: Stats) -> Task {
         Box::new(move |stop| Box::pin(self.work(stats, stop)))
     }
 

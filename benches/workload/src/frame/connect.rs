@@ -49,7 +49,7 @@ impl Session {
     }
 
     /// Whether the connection is gone.
-    pub fn is_closed(&self) -> bool {
+    pub(crate) fn is_closed(&self) -> bool {
         self.client.is_closed()
     }
 
@@ -68,7 +68,7 @@ impl Session {
     ///
     /// # Panics
     /// If it was not: a mistake in the workload.
-    pub fn statement(&self, text: &'static str) -> &Statement {
+    pub(crate) fn statement(&self, text: &'static str) -> &Statement {
         self.statements.get(text).unwrap_or_else(|| panic!("not prepared: {text}"))
     }
 
@@ -78,7 +78,7 @@ impl Session {
     }
 
     /// Runs a prepared statement that gives exactly one row.
-    pub async fn row(&self, text: &'static str, params: &[&(dyn ToSql + Sync)]) -> Result<Row, Error> {
+    pub(crate) async fn row(&self, text: &'static str, params: &[&(dyn ToSql + Sync)]) -> Result<Row, Error> {
         self.client.query_one(self.statement(text), params).await
     }
 
@@ -103,7 +103,7 @@ fn is_final(error: &Error) -> bool {
 }
 
 /// A session with statements prepared that comes back when its connection is lost: at its own gateway, or else at the next.
-pub struct Reconnecting {
+pub(crate) struct Reconnecting {
     gateways: Vec<Gateway>,
     /// Where it is connected, or is tried next.
     at: usize,

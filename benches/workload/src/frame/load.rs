@@ -68,7 +68,7 @@ fn progress(done: u64, total: u64, rows: u64, seconds: f64) {
 }
 
 /// One `copy TABLE from stdin`; `write` appends the next row or rows, and answers whether there are more. Answers the number of rows.
-pub async fn copy(session: &Session, table: &str, mut write: impl FnMut(&mut String) -> bool) -> Result<u64, Error> {
+pub(crate) async fn copy(session: &Session, table: &str, mut write: impl FnMut(&mut String) -> bool) -> Result<u64, Error> {
     let sink = session.client.copy_in::<_, Bytes>(&format!("copy {table} from stdin")).await?;
     let mut sink = pin!(sink);
     let mut out = String::new();
@@ -85,7 +85,7 @@ pub async fn copy(session: &Session, table: &str, mut write: impl FnMut(&mut Str
 
 /// A part of a table whose rows are numbered.
 #[derive(Clone, Copy, Debug)]
-pub struct Numbers {
+pub(crate) struct Numbers {
     /// The first number.
     pub from: u64,
     /// One beyond the last.

@@ -16,7 +16,7 @@ const TICKS: f64 = 100.0;
 
 /// A server to watch, as `NAME=PID`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Watched {
+pub(crate) struct Watched {
     name: String,
     pid: u32,
 }
@@ -32,7 +32,7 @@ impl FromStr for Watched {
 
 /// What one server took, by second.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct ServerFigures {
+pub(crate) struct ServerFigures {
     /// As it was called.
     pub name: String,
     /// Of one core.
@@ -48,7 +48,7 @@ struct Taken {
 }
 
 /// Watches until it is told that the run is over.
-pub struct Watch {
+pub(crate) struct Watch {
     over: oneshot::Sender<()>,
     task: JoinHandle<Vec<Vec<Taken>>>,
     watched: Vec<Watched>,

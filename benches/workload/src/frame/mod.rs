@@ -17,7 +17,7 @@ pub use meridian_client::{gateway, libpq, socket};
 
 /// How to run, whatever the workload.
 #[derive(Clone, Debug)]
-pub struct RunOptions {
+pub(crate) struct RunOptions {
     /// Gateways; sessions are dealt to them in turn.
     pub urls: Vec<Gateway>,
     /// Sessions.

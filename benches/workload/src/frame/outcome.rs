@@ -12,7 +12,7 @@ use crate::tpcc::figures::Figures;
 
 /// The figures of a run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Outcome {
+pub(crate) struct Outcome {
     /// `tpcc`, `bank`, …
     pub workload: String,
     /// What the server calls itself.
@@ -54,7 +54,7 @@ pub struct Outcome {
 }
 
 /// What the server at this URL calls itself, shortened.
-pub async fn server_name(session: &Session) -> Result<String> {
+pub(crate) async fn server_name(session: &Session) -> Result<String> {
     let version: String = session.client.query_one("select version()", &[]).await?.get(0);
     Ok(version.split(',').next().unwrap_or_default().chars().take(60).collect())
 }

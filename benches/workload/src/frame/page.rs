@@ -19,7 +19,7 @@ const CLIENT_MAX: Duration = Duration::from_secs(5);
 
 /// Where the page is: a port is one of loopback; other addresses are named in full.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct PageAddress(pub SocketAddr);
+pub(crate) struct PageAddress(pub SocketAddr);
 
 impl FromStr for PageAddress {
     type Err = String;
@@ -33,7 +33,7 @@ impl FromStr for PageAddress {
 }
 
 /// Serves the page until the run is over.
-pub async fn serve(listener: TcpListener, stats: Stats, mut stop: Stop) {
+pub(crate) async fn serve(listener: TcpListener, stats: Stats, mut stop: Stop) {
     while !stopped(&stop) {
         let accepted = tokio::select! {
             // Without anybody who could say that it is over, it is.

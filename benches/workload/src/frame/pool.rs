@@ -22,7 +22,7 @@ pub struct Pool {
 
 impl Pool {
     /// One connection for each number in `at`, which is that of its gateway; beyond the last it goes on with the first.
-    pub async fn open(gateways: &[Gateway], at: impl IntoIterator<Item = usize>, statements: &[&'static str]) -> Result<Self> {
+    pub(crate) async fn open(gateways: &[Gateway], at: impl IntoIterator<Item = usize>, statements: &[&'static str]) -> Result<Self> {
         let opening = at.into_iter().map(|at| Reconnecting::open(gateways.to_vec(), at, statements.to_vec()));
         let idle: VecDeque<Reconnecting> = stream::iter(opening).buffered(OPENING_MAX).try_collect().await?;
         let places = Arc::new(Semaphore::new(idle.len()));
@@ -30,7 +30,7 @@ impl Pool {
     }
 
     /// The next connection that is free. They take turns.
-    pub async fn take(&self) -> Lease {
+    pub(crate) async fn take(&self) -> Lease {
         let place = self.places.clone().acquire_owned().await.unwrap_or_else(|_| unreachable!("the places are never closed"));
         let connection = self.idle.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
         // There are as many places as connections, and a lease gives its connection back before its place.
@@ -39,7 +39,7 @@ impl Pool {
 }
 
 /// A connection until it is dropped.
-pub struct Lease {
+pub(crate) struct Lease {
     connection: Option<Reconnecting>,
     idle: Arc<Mutex<VecDeque<Reconnecting>>>,
     _place: OwnedSemaphorePermit,

@@ -19,7 +19,7 @@ pub enum Distribution {
 
 /// Ranks `0..n`, of which rank `r` comes in proportion to `1 / (r + 1)^0.99`. Grows with `n` at the cost of what is new.
 #[derive(Clone, Debug)]
-pub struct Zipf {
+pub(crate) struct Zipf {
     n: u64,
     /// `sum(1 / i^THETA)` for `i` in `1..=n`.
     zeta: f64,
@@ -66,7 +66,7 @@ pub(crate) fn scatter(rank: u64) -> u64 {
 
 /// Chooses keys of `0..n`.
 #[derive(Clone, Debug)]
-pub struct Chooser {
+pub(crate) struct Chooser {
     distribution: Distribution,
     zipf: Zipf,
 }

@@ -18,7 +18,7 @@ const TOLD_AFTER: Duration = Duration::from_secs(1);
 
 /// How long a run is, and who may look at it.
 #[derive(Clone, Copy, Debug)]
-pub struct Course {
+pub(crate) struct Course {
     /// Before anything counts.
     pub ramp: Duration,
     /// What counts.
@@ -30,18 +30,18 @@ pub struct Course {
 }
 
 /// What works during a run: told when to stop, it comes to an end.
-pub type Task = Box<dyn FnOnce(Stop) -> BoxFuture<'static, Result<()>> + Send>;
+pub(crate) type Task = Box<dyn FnOnce(Stop) -> BoxFuture<'static, Result<()>> + Send>;
 
 /// Told to terminals when the run is over.
-pub type Stop = watch::Receiver<bool>;
+pub(crate) type Stop = watch::Receiver<bool>;
 
 /// Whether the run is over.
-pub fn stopped(stop: &Stop) -> bool {
+pub(crate) fn stopped(stop: &Stop) -> bool {
     *stop.borrow()
 }
 
 /// Sleeps, but not beyond the end of the run.
-pub async fn pause(stop: &mut Stop, time: Duration) {
+pub(crate) async fn pause(stop: &mut Stop, time: Duration) {
     if time.is_zero() {
         return;
     }
@@ -54,7 +54,7 @@ pub async fn pause(stop: &mut Stop, time: Duration) {
 
 /// Runs tasks for the length of `course`, or until this process is interrupted (SIGINT); each is told when to stop. Answers the figures, of what was
 /// measured. A second interrupt gives up at once what is under way.
-pub async fn run(stats: &Stats, course: Course, names: &[&'static str], tasks: Vec<Task>) -> Result<Summary> {
+pub(crate) async fn run(stats: &Stats, course: Course, names: &[&'static str], tasks: Vec<Task>) -> Result<Summary> {
     let (over, stop) = watch::channel(false);
     if let Some(address) = course.page {
         let listener = TcpListener::bind(address.0).await.with_context(|| format!("the page of the figures at {}", address.0))?;

@@ -19,7 +19,7 @@ const MICROS_MAX: u64 = 3_600_000_000;
 /// because a line for each number would bury all other figures.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
-pub struct Counts(Vec<(u64, u64)>);
+pub(crate) struct Counts(Vec<(u64, u64)>);
 
 impl Counts {
     /// How many took at most this long.
@@ -116,7 +116,7 @@ fn histogram(counts: &Counts) -> Histogram<u64> {
 
 /// Latencies of transactions that a workload tells apart by itself.
 #[derive(Clone, Debug)]
-pub struct Latencies(Histogram<u64>);
+pub(crate) struct Latencies(Histogram<u64>);
 
 impl Default for Latencies {
     fn default() -> Self {
@@ -164,7 +164,7 @@ struct Inner {
 
 /// All figures of a run. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct Stats {
+pub(crate) struct Stats {
     names: Arc<[&'static str]>,
     inner: Arc<Mutex<Inner>>,
 }
@@ -293,7 +293,7 @@ impl Stats {
 
 /// The figures of a run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Summary {
+pub(crate) struct Summary {
     /// Length of the measurement.
     pub seconds: f64,
     /// When it began, in milliseconds since 1970.
@@ -334,7 +334,7 @@ impl Summary {
 
 /// The figures of one kind of transaction. Latencies in milliseconds.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct KindSummary {
+pub(crate) struct KindSummary {
     /// Its name.
     pub name: String,
     /// Done, rolled back on purpose included.

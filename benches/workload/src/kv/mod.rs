@@ -18,7 +18,7 @@ use crate::frame::stats::Stats;
 use crate::frame::tables::Schema;
 
 /// Kinds of transactions, in the order of the figures.
-pub const KINDS: [&str; 2] = ["read", "write"];
+pub(crate) const KINDS: [&str; 2] = ["read", "write"];
 /// Keys loaded by one COPY.
 const PART: u64 = 10_000;
 
@@ -32,7 +32,7 @@ const WRITE_BATCH: &str =
     "insert into kv (k, v) select * from unnest($1::int8[], $2::bytea[]) on conflict (k) do update set v = excluded.v";
 
 /// Loads keys `0..keys`, unless they are there. Answers the rows loaded.
-pub async fn init(urls: &[Gateway], keys: u64, value_bytes: usize, connections: usize, seed: u64) -> Result<u64> {
+pub(crate) async fn init(urls: &[Gateway], keys: u64, value_bytes: usize, connections: usize, seed: u64) -> Result<u64> {
     let session = Session::connect(&urls[0]).await?;
     SCHEMA.create(&session).await?;
     let mut missing = Vec::new();
@@ -67,7 +67,7 @@ fn value(rng: &mut ChaCha8Rng, bytes: usize) -> Vec<u8> {
 
 /// What a run does.
 #[derive(Clone, Copy, Debug)]
-pub struct Options {
+pub(crate) struct Options {
     /// Keys `0..keys` are used.
     pub keys: u64,
     /// Reads of a hundred transactions.
@@ -81,7 +81,7 @@ pub struct Options {
 }
 
 /// Runs reads and writes.
-pub async fn measure(run_options: &RunOptions, options: Options) -> Result<Outcome> {
+pub(crate) async fn measure(run_options: &RunOptions, options: Options) -> Result<Outcome> {
     ensure!(options.keys > 0 && (1..=options.keys).contains(&(options.batch as u64)), "a batch has between one and all keys");
     let urls = &run_options.urls;
     let session = Session::connect(&urls[0]).await?;

@@ -12,7 +12,7 @@ const EXPECTED_MIN: f64 = 20.0;
 
 /// What was sent during the measurement.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Input {
+pub(crate) struct Input {
     orders: u64,
     rolled_back: u64,
     lines: u64,
@@ -26,7 +26,7 @@ pub struct Input {
 
 /// A share, what it may be, and what chance may do to it.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Share {
+pub(crate) struct Share {
     name: &'static str,
     value: f64,
     low: f64,

@@ -97,7 +97,7 @@ const OF_HISTORY: [u32; 3] = [8, 9, 10];
 
 /// What is looked at.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Of {
+pub(crate) enum Of {
     /// Everything.
     All,
     /// These warehouses.
@@ -107,7 +107,7 @@ pub enum Of {
 }
 
 /// Asks the conditions in one read-only snapshot; prints each. Answers whether all hold.
-pub async fn check(url: &Gateway, of: Of) -> Result<bool> {
+pub(crate) async fn check(url: &Gateway, of: Of) -> Result<bool> {
     let session = Session::connect(url).await?;
     session.client.batch_execute("begin isolation level repeatable read read only").await?;
     let warehouses = match of {

@@ -28,7 +28,7 @@ type Request = (Delivery, Instant);
 
 /// Where terminals leave their deliveries.
 #[derive(Clone, Debug)]
-pub struct Queues {
+pub(crate) struct Queues {
     /// Each is that of a worker; a warehouse always has the same.
     all: Vec<mpsc::Sender<Request>>,
     first_warehouse: i32,
@@ -45,7 +45,7 @@ impl Queues {
 }
 
 /// The queues of so many warehouses from the first on, and their workers. `connections` are those of the `n`th warehouse.
-pub fn workers(
+pub(crate) fn workers(
     (first_warehouse, warehouses): (i32, i32),
     connections: impl Fn(usize) -> Pool,
     stats: &Stats,

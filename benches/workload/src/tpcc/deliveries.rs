@@ -21,12 +21,12 @@ use crate::frame::connect::Session;
 use crate::frame::stats::Stats;
 
 /// The order delivered in each district; none where there was nothing to deliver.
-pub type Delivered = [Option<i32>; DISTRICTS as usize];
+pub(crate) type Delivered = [Option<i32>; DISTRICTS as usize];
 
 /// Who runs deliveries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "snake_case")]
-pub enum Mode {
+pub(crate) enum Mode {
     /// The terminal queues the delivery and continues, as the specification requires (2.7.2).
     Deferred,
     /// The terminal runs the delivery and waits for it, as in most other tools.
@@ -46,7 +46,7 @@ struct Record {
 
 /// Deliveries that were measured and found nothing somewhere.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Skipped {
+pub(crate) struct Skipped {
     /// So many deliveries.
     pub deliveries: u64,
     /// In so many districts.
@@ -65,7 +65,7 @@ struct Inner {
 
 /// What all who run deliveries share.
 #[derive(Clone, Debug)]
-pub struct Results {
+pub(crate) struct Results {
     began: Instant,
     stats: Stats,
     style: Style,

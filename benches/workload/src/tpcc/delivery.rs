@@ -18,7 +18,7 @@ const CUSTOMER: &str = "update customer set c_balance = c_balance + $4::int8 * 0
      where c_w_id = $1 and c_d_id = $2 and c_id = $3";
 
 /// What the statements of this transaction are.
-pub fn statements() -> Vec<&'static str> {
+pub(crate) fn statements() -> Vec<&'static str> {
     vec![OLDEST, ANY, TAKE, ORDER, LINES, CUSTOMER]
 }
 
@@ -33,7 +33,7 @@ pub struct Delivery {
 
 impl Delivery {
     /// Of a terminal of `warehouse`.
-    pub fn generate(rng: &mut impl Rng, warehouse: i32) -> Self {
+    pub(crate) fn generate(rng: &mut impl Rng, warehouse: i32) -> Self {
         Delivery { warehouse, carrier: rng.random_range(1..=10) }
     }
 
@@ -44,7 +44,7 @@ impl Delivery {
     }
 
     /// Runs it. Answers the order delivered in each district; none where there was nothing to deliver (2.7.4.2).
-    pub async fn run(&self, session: &Session) -> Result<Delivered, Error> {
+    pub(crate) async fn run(&self, session: &Session) -> Result<Delivered, Error> {
         let w = self.warehouse;
         let mut delivered = [None; DISTRICTS as usize];
         session.client.batch_execute("begin").await?;

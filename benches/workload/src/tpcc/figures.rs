@@ -31,7 +31,7 @@ const OVERLAP: f64 = 0.95;
 
 /// What a run was asked for.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Setup {
+pub(crate) struct Setup {
     /// Warehouses of the data set.
     pub warehouses: i32,
     /// The first one with terminals.
@@ -93,7 +93,7 @@ impl Setup {
 /// Whether a kind of transaction kept its limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Verdict {
+pub(crate) enum Verdict {
     /// At least nine of ten did.
     Within,
     /// They did not.
@@ -114,7 +114,7 @@ impl Verdict {
 
 /// What only TPC-C has among its figures.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Figures {
+pub(crate) struct Figures {
     /// [`BASIS`].
     pub basis: String,
     /// What was asked for.
@@ -134,7 +134,7 @@ pub struct Figures {
 
 /// What a run was and what was counted in it.
 #[derive(Clone, Debug)]
-pub struct Counted {
+pub(crate) struct Counted {
     /// What the server calls itself.
     pub server: String,
     /// Connections, those for deliveries included.

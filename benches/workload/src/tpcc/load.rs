@@ -25,7 +25,7 @@ struct Part {
 
 /// What to load, and how.
 #[derive(Clone, Copy, Debug)]
-pub struct Load {
+pub(crate) struct Load {
     /// Warehouses.
     pub warehouses: i32,
     /// Loading sessions.
@@ -41,7 +41,7 @@ pub struct Load {
 }
 
 /// Makes the schema and loads what is missing. Answers the number of rows loaded.
-pub async fn init(urls: &[Gateway], what: Load) -> Result<u64> {
+pub(crate) async fn init(urls: &[Gateway], what: Load) -> Result<u64> {
     let session = Session::connect(&urls[0]).await?;
     schema::SCHEMA.create(&session).await?;
     if what.by_region {
@@ -54,7 +54,7 @@ pub async fn init(urls: &[Gateway], what: Load) -> Result<u64> {
 }
 
 /// Brings back the population that was loaded, whatever runs have made of it. Answers the number of rows loaded.
-pub async fn reset(urls: &[Gateway], what: Load) -> Result<u64> {
+pub(crate) async fn reset(urls: &[Gateway], what: Load) -> Result<u64> {
     let session = Session::connect(&urls[0]).await?;
     schema::SCHEMA.ensure_own(&session).await?;
     let had = schema::foreign_keys(&session).await?;
@@ -66,7 +66,7 @@ pub async fn reset(urls: &[Gateway], what: Load) -> Result<u64> {
 }
 
 /// How many warehouses there are.
-pub async fn warehouses(gateway: &Gateway) -> Result<i32> {
+pub(crate) async fn warehouses(gateway: &Gateway) -> Result<i32> {
     let session = Session::connect(gateway).await?;
     let row =
         session.client.query_one("select count(*)::int4 from warehouse", &[]).await.context("tables are made by: workload tpcc init")?;
@@ -74,7 +74,7 @@ pub async fn warehouses(gateway: &Gateway) -> Result<i32> {
 }
 
 /// Drops the workload's own tables and procedures. Other tables with their names stay.
-pub async fn clean_up(gateway: &Gateway) -> Result<()> {
+pub(crate) async fn clean_up(gateway: &Gateway) -> Result<()> {
     let session = Session::connect(gateway).await?;
     schema::SCHEMA.drop_own(&session).await?;
     super::procedures::drop_all(&session).await

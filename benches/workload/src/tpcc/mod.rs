@@ -57,8 +57,8 @@ const QUEUED: usize = 3;
 /// Districts of a warehouse (1.2.1).
 pub(crate) const DISTRICTS: i32 = 10;
 /// Customers of a district.
-pub const CUSTOMERS: i32 = 3000;
+pub(crate) const CUSTOMERS: i32 = 3000;
 /// Items.
-pub const ITEMS: i32 = 100_000;
+pub(crate) const ITEMS: i32 = 100_000;
 /// The first order of a district that is not delivered yet (4.3.3.1).
 pub(crate) const FIRST_UNDELIVERED: i32 = 2101;

@@ -31,7 +31,7 @@ macro_rules! stock {
 const STOCK: [&str; 10] = stock!("01" "02" "03" "04" "05" "06" "07" "08" "09" "10");
 
 /// What the statements of this transaction are.
-pub fn statements() -> Vec<&'static str> {
+pub(crate) fn statements() -> Vec<&'static str> {
     [CUSTOMER, DISTRICT, ITEMS_READ, ORDER, NEW_ORDER, LINE].into_iter().chain(STOCK).collect()
 }
 
@@ -53,7 +53,7 @@ pub struct NewOrder {
 
 impl NewOrder {
     /// Of a terminal of `warehouse`, of so many (2.4.1).
-    pub fn generate(rng: &mut impl Rng, warehouse: i32, warehouses: i32) -> Self {
+    pub(crate) fn generate(rng: &mut impl Rng, warehouse: i32, warehouses: i32) -> Self {
         let count = rng.random_range(5..=15);
         let wrong = rng.random_range(0..100) == 0;
         let mut lines: Vec<Line> = (0..count)
@@ -86,12 +86,12 @@ impl NewOrder {
     }
 
     /// Its lines.
-    pub fn lines(&self) -> usize {
+    pub(crate) fn lines(&self) -> usize {
         self.lines.len()
     }
 
     /// Where it is ordered.
-    pub fn warehouse(&self) -> i32 {
+    pub(crate) fn warehouse(&self) -> i32 {
         self.warehouse
     }
 
@@ -106,7 +106,7 @@ impl NewOrder {
     }
 
     /// Runs it. Answers whether it was rolled back on purpose: after all the work that can be done without the item that nobody sells (2.4.2.3).
-    pub async fn run(&self, session: &Session) -> Result<bool, Error> {
+    pub(crate) async fn run(&self, session: &Session) -> Result<bool, Error> {
         let (w, d) = (self.warehouse, self.district);
         let count = self.lines.len() as i32;
         let all_local = i32::from(self.lines.iter().all(|l| l.supplier == w));
@@ -169,7 +169,7 @@ impl NewOrder {
 }
 
 /// A warehouse other than this one.
-pub fn other(rng: &mut impl Rng, warehouse: i32, warehouses: i32) -> i32 {
+pub(crate) fn other(rng: &mut impl Rng, warehouse: i32, warehouses: i32) -> i32 {
     let other = rng.random_range(1..warehouses);
     if other >= warehouse { other + 1 } else { other }
 }

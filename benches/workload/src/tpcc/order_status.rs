@@ -16,7 +16,7 @@ const LINES: &str = "select ol_supply_w_id, ol_i_id, ol_quantity, (ol_amount * 1
      where ol_w_id = $1 and ol_d_id = $2 and ol_o_id = $3";
 
 /// What the statements of this transaction are.
-pub fn statements() -> Vec<&'static str> {
+pub(crate) fn statements() -> Vec<&'static str> {
     vec![BY_NAME, CUSTOMER, ORDER, LINES]
 }
 
@@ -30,7 +30,7 @@ pub struct OrderStatus {
 
 impl OrderStatus {
     /// Of a terminal of `warehouse`.
-    pub fn generate(rng: &mut impl Rng, warehouse: i32) -> Self {
+    pub(crate) fn generate(rng: &mut impl Rng, warehouse: i32) -> Self {
         OrderStatus { warehouse, district: rng.random_range(1..=DISTRICTS), who: Who::generate(rng) }
     }
 
@@ -51,7 +51,7 @@ impl OrderStatus {
     }
 
     /// Runs it.
-    pub async fn run(&self, session: &Session) -> Result<(), Error> {
+    pub(crate) async fn run(&self, session: &Session) -> Result<(), Error> {
         let (w, d) = (self.warehouse, self.district);
         session.client.batch_execute("begin read only").await?;
         if let Some(id) = self.who.find(session, w, d).await? {

@@ -23,7 +23,7 @@ const CARDS_MAX: u32 = 10_000;
 
 /// Cards of a deck by kind: New-Order, Payment, Order-Status, Delivery, Stock-Level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Mix([u32; 5]);
+pub(crate) struct Mix([u32; 5]);
 
 impl Mix {
     /// That of the specification: New-Order has what is left when the others have their minimum (5.2.3, 5.2.4.2).
@@ -92,7 +92,7 @@ impl fmt::Display for Mix {
 
 /// What one terminal does, and when.
 #[derive(Clone, Debug)]
-pub struct Pace {
+pub(crate) struct Pace {
     mix: Mix,
     /// Of the specification's keying and think times: 0 is without waiting.
     wait: f64,

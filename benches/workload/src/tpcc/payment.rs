@@ -14,7 +14,7 @@ const WAREHOUSE: &str =
 const DISTRICT: &str = "update district set d_ytd = d_ytd + $3::int8 * 0.01 where d_w_id = $1 and d_id = $2 \
      returning d_name, d_street_1, d_street_2, d_city, d_state, d_zip";
 /// Customers of a name by first name, for the one in the middle (2.5.2.2). Order-Status asks the same.
-pub const BY_NAME: &str = "select c_id from customer where c_w_id = $1 and c_d_id = $2 and c_last = $3 order by c_first";
+pub(crate) const BY_NAME: &str = "select c_id from customer where c_w_id = $1 and c_d_id = $2 and c_last = $3 order by c_first";
 const CUSTOMER: &str = "update customer set c_balance = c_balance - $4::int8 * 0.01, c_ytd_payment = c_ytd_payment + $4::int8 * 0.01, \
      c_payment_cnt = c_payment_cnt + 1, \
      c_data = case when c_credit = 'BC' then left(c_id::text || ' ' || c_d_id::text || ' ' || c_w_id::text || ' ' || $5::int4::text || ' ' || $6::int4::text || ' ' || \
@@ -25,13 +25,13 @@ const HISTORY: &str = "insert into history (h_c_id, h_c_d_id, h_c_w_id, h_d_id, 
      values ($1, $2, $3, $4, $5, localtimestamp, $6::int8 * 0.01, $7)";
 
 /// What the statements of this transaction are.
-pub fn statements() -> Vec<&'static str> {
+pub(crate) fn statements() -> Vec<&'static str> {
     vec![WAREHOUSE, DISTRICT, BY_NAME, CUSTOMER, HISTORY]
 }
 
 /// How a customer is named.
 #[derive(Clone, Debug)]
-pub enum Who {
+pub(crate) enum Who {
     /// By number.
     Id(i32),
     /// By last name: the one in the middle.
@@ -82,7 +82,7 @@ pub struct Payment {
 
 impl Payment {
     /// Of a terminal of `warehouse`, of so many: 15 % are of a customer from elsewhere (2.5.1.2).
-    pub fn generate(rng: &mut impl Rng, warehouse: i32, warehouses: i32) -> Self {
+    pub(crate) fn generate(rng: &mut impl Rng, warehouse: i32, warehouses: i32) -> Self {
         let district = rng.random_range(1..=DISTRICTS);
         let remote = warehouses > 1 && rng.random_range(0..100) < 15;
         let (customer_warehouse, customer_district) =
@@ -120,7 +120,7 @@ impl Payment {
     }
 
     /// Runs it.
-    pub async fn run(&self, session: &Session) -> Result<(), Error> {
+    pub(crate) async fn run(&self, session: &Session) -> Result<(), Error> {
         let (w, d, cw, cd) = (self.warehouse, self.district, self.customer_warehouse, self.customer_district);
         session.client.batch_execute("begin").await?;
         let id = self.who.find(session, cw, cd).await?;

@@ -14,7 +14,7 @@ use crate::frame::stats::Latencies;
 
 /// What is counted while a run goes on. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct Places(Arc<[Place]>);
+pub(crate) struct Places(Arc<[Place]>);
 
 #[derive(Debug)]
 struct Place {
@@ -63,7 +63,7 @@ impl Places {
 
 /// New-Orders of one gateway.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct PlaceFigures {
+pub(crate) struct PlaceFigures {
     /// Host, port and database.
     pub gateway: String,
     /// Its region.
@@ -76,7 +76,7 @@ pub struct PlaceFigures {
 
 /// Some of them. Latencies in milliseconds.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Share {
+pub(crate) struct Share {
     /// How many.
     pub count: u64,
     /// Median.
@@ -92,7 +92,7 @@ impl Share {
 }
 
 /// The table for people.
-pub fn told(places: &[PlaceFigures]) -> String {
+pub(crate) fn told(places: &[PlaceFigures]) -> String {
     let mut out = format!(
         "\n{:<40}{:>10}{:>9}{:>9}{:>14}{:>9}{:>9}\n",
         "new-orders by gateway", "at home", "p50", "p90", "with others", "p50", "p90 ms"

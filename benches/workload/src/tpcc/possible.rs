@@ -20,7 +20,7 @@ const BEFORE: f64 = 40.0;
 
 /// New-Orders a minute on a server without latency.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Possible {
+pub(crate) struct Possible {
     /// In the mean.
     pub mean: f64,
     /// The 99.9th percentile of single runs.
@@ -28,7 +28,7 @@ pub struct Possible {
 }
 
 /// What so many terminals reach in a run of so many minutes. None: without waiting there is no limit.
-pub fn possible(mix: Mix, wait: f64, terminals: usize, minutes: f64) -> Option<Possible> {
+pub(crate) fn possible(mix: Mix, wait: f64, terminals: usize, minutes: f64) -> Option<Possible> {
     if wait <= 0.0 || minutes <= 0.0 || terminals == 0 {
         return None;
     }

@@ -15,17 +15,17 @@ fn nurand(rng: &mut impl Rng, a: i32, c: i32, x: i32, y: i32) -> i32 {
 }
 
 /// A customer of a district.
-pub fn customer(rng: &mut impl Rng) -> i32 {
+pub(crate) fn customer(rng: &mut impl Rng) -> i32 {
     nurand(rng, 1023, CUSTOMER, 1, super::CUSTOMERS)
 }
 
 /// An item.
-pub fn item(rng: &mut impl Rng) -> i32 {
+pub(crate) fn item(rng: &mut impl Rng) -> i32 {
     nurand(rng, 8191, ITEM, 1, super::ITEMS)
 }
 
 /// A last name to look for in a run.
-pub fn last_name(rng: &mut impl Rng) -> String {
+pub(crate) fn last_name(rng: &mut impl Rng) -> String {
     name_of(nurand(rng, 255, RUN_LAST, 0, 999))
 }
 
@@ -42,24 +42,24 @@ fn name_of(number: i32) -> String {
 }
 
 /// Letters and digits of a length between the two.
-pub fn text(rng: &mut impl Rng, min: usize, max: usize) -> String {
+pub(crate) fn text(rng: &mut impl Rng, min: usize, max: usize) -> String {
     const ALPHABET: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
     let length = rng.random_range(min..=max);
     (0..length).map(|_| ALPHABET[rng.random_range(0..ALPHABET.len())] as char).collect()
 }
 
 /// Digits.
-pub fn digits(rng: &mut impl Rng, length: usize) -> String {
+pub(crate) fn digits(rng: &mut impl Rng, length: usize) -> String {
     (0..length).map(|_| rng.random_range(b'0'..=b'9') as char).collect()
 }
 
 /// 4.3.2.7
-pub fn zip(rng: &mut impl Rng) -> String {
+pub(crate) fn zip(rng: &mut impl Rng) -> String {
     format!("{}11111", digits(rng, 4))
 }
 
 /// Data of items and stock: one in ten has "ORIGINAL" somewhere (4.3.3.1).
-pub fn data(rng: &mut impl Rng) -> String {
+pub(crate) fn data(rng: &mut impl Rng) -> String {
     let mut text = text(rng, 26, 50);
     if rng.random_range(0..10) == 0 {
         let at = rng.random_range(0..=text.len() - 8);
@@ -69,12 +69,12 @@ pub fn data(rng: &mut impl Rng) -> String {
 }
 
 /// A fixed-point number with `scale` digits after the point, as text, between two numbers of its last digits.
-pub fn decimal(rng: &mut impl Rng, min: i64, max: i64, scale: u32) -> String {
+pub(crate) fn decimal(rng: &mut impl Rng, min: i64, max: i64, scale: u32) -> String {
     fixed(rng.random_range(min..=max), scale)
 }
 
 /// `value / 10^scale` as text.
-pub fn fixed(value: i64, scale: u32) -> String {
+pub(crate) fn fixed(value: i64, scale: u32) -> String {
     if scale == 0 {
         return value.to_string();
     }

@@ -18,7 +18,7 @@ const BY_WAREHOUSE: [(&str, &str); 8] = [
 ];
 
 /// Where a gateway stands.
-pub async fn region_of(url: &Gateway) -> Result<String> {
+pub(crate) async fn region_of(url: &Gateway) -> Result<String> {
     let gateway = Session::connect(url).await?;
     let row =
         gateway.client.query_one("select gateway_region()::text", &[]).await.context("--by-region: asking a gateway for its region")?;
@@ -26,7 +26,7 @@ pub async fn region_of(url: &Gateway) -> Result<String> {
 }
 
 /// Gives the database the regions of the gateways and the empty tables their localities. Warehouses are dealt to regions as a run deals them to gateways.
-pub async fn place(urls: &[Gateway], session: &Session) -> Result<()> {
+pub(crate) async fn place(urls: &[Gateway], session: &Session) -> Result<()> {
     let mut regions: Vec<String> = Vec::new();
     for url in urls {
         regions.push(region_of(url).await?);

@@ -27,7 +27,7 @@ pub(crate) const TERMINALS: i32 = 10;
 
 /// How to run.
 #[derive(Clone, Debug)]
-pub struct Options {
+pub(crate) struct Options {
     /// Gateways; warehouses are dealt to them in turn.
     pub urls: Vec<Gateway>,
     /// Warehouses of the data set.
@@ -95,7 +95,7 @@ impl Options {
 }
 
 /// Runs the mix.
-pub async fn measure(options: &Options) -> Result<Outcome> {
+pub(crate) async fn measure(options: &Options) -> Result<Outcome> {
     measure_in_style(options, Style::Statements).await
 }
 

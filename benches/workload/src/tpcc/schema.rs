@@ -8,7 +8,7 @@ use crate::frame::tables::Schema;
 pub(super) const SCHEMA: Schema<'static> = Schema { workload: "tpcc", statements: &CREATE };
 
 /// Statements that make the schema; harmless if it is there.
-pub const CREATE: [&str; 11] = [
+pub(crate) const CREATE: [&str; 11] = [
     "create table if not exists warehouse (w_id int primary key, w_name varchar(10) not null, w_street_1 varchar(20) not null, \
      w_street_2 varchar(20) not null, w_city varchar(20) not null, w_state char(2) not null, w_zip char(9) not null, w_tax decimal(4,4) not null, \
      w_ytd decimal(12,2) not null)",
@@ -39,7 +39,7 @@ pub const CREATE: [&str; 11] = [
 ];
 
 /// Tables, in the order in which they are loaded.
-pub const TABLES: [&str; 9] = ["item", "warehouse", "district", "customer", "history", "orders", "new_order", "order_line", "stock"];
+pub(crate) const TABLES: [&str; 9] = ["item", "warehouse", "district", "customer", "history", "orders", "new_order", "order_line", "stock"];
 
 /// Foreign keys: their table, their columns, and what these refer to.
 const FOREIGN_KEYS: [(&str, &str, &str); 10] = [
@@ -57,13 +57,13 @@ const FOREIGN_KEYS: [(&str, &str, &str); 10] = [
 
 /// A foreign key that is there.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ForeignKey {
+pub(crate) struct ForeignKey {
     table: String,
     name: String,
 }
 
 /// Those between our tables, whoever made them.
-pub async fn foreign_keys(session: &Session) -> Result<Vec<ForeignKey>> {
+pub(crate) async fn foreign_keys(session: &Session) -> Result<Vec<ForeignKey>> {
     let tables = TABLES.map(|table| format!("'{table}'")).join(", ");
     let query = format!(
         "select t.relname::text, c.conname::text from pg_constraint c join pg_class t on t.oid = c.conrelid \
@@ -83,7 +83,7 @@ pub(crate) async fn drop_foreign_keys(session: &Session, all: &[ForeignKey]) -> 
 }
 
 /// Makes all ten, which the server checks against what is loaded.
-pub async fn add_foreign_keys(session: &Session) -> Result<()> {
+pub(crate) async fn add_foreign_keys(session: &Session) -> Result<()> {
     for (table, columns, target) in FOREIGN_KEYS {
         let statement = format!("alter table {table} add foreign key ({columns}) references {target}");
         session.client.batch_execute(&statement).await.context(statement)?;

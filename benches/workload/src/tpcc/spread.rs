@@ -21,7 +21,7 @@ const SPREAD_LIMIT: Duration = Duration::from_secs(120);
 const RESTED: Duration = Duration::from_secs(10);
 
 /// Splits every table with a key off the others, and the large ones by warehouse.
-pub async fn split(session: &Session, warehouses: i32) -> Result<()> {
+pub(crate) async fn split(session: &Session, warehouses: i32) -> Result<()> {
     for table in TABLES.into_iter().filter(|table| *table != "history") {
         let last = if LARGE.contains(&table) { warehouses } else { 1 };
         let points: Vec<String> = (1..=last).map(|warehouse| format!("({warehouse})")).collect();

@@ -11,7 +11,7 @@ const LOW: &str = "select count(distinct s_i_id) from order_line join stock on s
      where ol_w_id = $1 and ol_d_id = $2 and ol_o_id >= $3::int4 - 20 and ol_o_id < $3::int4 and s_quantity < $4";
 
 /// What the statements of this transaction are.
-pub fn statements() -> Vec<&'static str> {
+pub(crate) fn statements() -> Vec<&'static str> {
     vec![DISTRICT, LOW]
 }
 
@@ -25,7 +25,7 @@ pub struct StockLevel {
 
 impl StockLevel {
     /// Of a terminal of `district` in `warehouse`.
-    pub fn generate(rng: &mut impl Rng, warehouse: i32, district: i32) -> Self {
+    pub(crate) fn generate(rng: &mut impl Rng, warehouse: i32, district: i32) -> Self {
         StockLevel { warehouse, district, threshold: rng.random_range(10..=20) }
     }
 
@@ -40,7 +40,7 @@ impl StockLevel {
     }
 
     /// Runs it.
-    pub async fn run(&self, session: &Session) -> Result<(), Error> {
+    pub(crate) async fn run(&self, session: &Session) -> Result<(), Error> {
         session.client.batch_execute("begin read only").await?;
         let next: i32 = session.row(DISTRICT, &[&self.warehouse, &self.district]).await?.get(0);
         session.row(LOW, &[&self.warehouse, &self.district, &next, &self.threshold]).await?;

@@ -27,7 +27,7 @@ use crate::frame::stats::Stats;
 /// The warehouses of a terminal: one, or, if there are fewer terminals than warehouses, each so many from the next. Any of them may be meant by a
 /// transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Homes {
+pub(crate) struct Homes {
     first: i32,
     last: i32,
     step: i32,
@@ -50,7 +50,7 @@ impl Homes {
 
 /// Where deliveries go.
 #[derive(Clone, Debug)]
-pub enum Deliveries {
+pub(crate) enum Deliveries {
     /// Into a queue.
     Queued(Queues),
     /// They are run at once.
@@ -59,7 +59,7 @@ pub enum Deliveries {
 
 /// Where a terminal stands and what it does.
 #[derive(Debug)]
-pub struct Terminal {
+pub(crate) struct Terminal {
     /// Its warehouses.
     pub homes: Homes,
     /// Its district, for Stock-Level.
@@ -95,7 +95,7 @@ pub enum Work {
 }
 
 /// What the statements of terminals and of those who run queued deliveries are.
-pub fn statements() -> Vec<&'static str> {
+pub(crate) fn statements() -> Vec<&'static str> {
     [new_order::statements(), payment::statements(), order_status::statements(), delivery::statements(), stock_level::statements()].concat()
 }
 

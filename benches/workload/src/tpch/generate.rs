@@ -9,7 +9,7 @@ use rand_chacha::ChaCha8Rng;
 
 /// A table whose rows are numbered; [`Table::Lineitem`] has those of the order of that number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Table {
+pub(crate) enum Table {
     Region,
     Nation,
     Part,
@@ -99,7 +99,7 @@ const TODAY: i32 = 9298;
 
 /// Writes rows.
 #[derive(Clone, Copy, Debug)]
-pub struct Generator {
+pub(crate) struct Generator {
     /// Suppliers in all.
     pub suppliers: u64,
     /// Parts in all.

@@ -21,7 +21,7 @@ fn scaled(at_one: u64, scale: f64) -> u64 {
 }
 
 /// Makes the schema and loads what is missing. Answers the rows loaded.
-pub async fn init(urls: &[Gateway], scale: f64, connections: usize, seed: u64) -> Result<u64> {
+pub(crate) async fn init(urls: &[Gateway], scale: f64, connections: usize, seed: u64) -> Result<u64> {
     ensure!((SCALE_MIN..=SCALE_MAX).contains(&scale), "a scale is between {SCALE_MIN} and {SCALE_MAX}");
     let session = Session::connect(&urls[0]).await?;
     schema::SCHEMA.create(&session).await?;

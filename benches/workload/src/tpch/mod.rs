@@ -17,7 +17,7 @@ pub mod run;
 mod schema;
 
 /// The names of the queries, in the order of the figures.
-pub const KINDS: [&str; 22] = [
+pub(crate) const KINDS: [&str; 22] = [
     "q1", "q2", "q3", "q4", "q5", "q6", "q7", "q8", "q9", "q10", "q11", "q12", "q13", "q14", "q15", "q16", "q17", "q18", "q19", "q20",
     "q21", "q22",
 ];

@@ -23,7 +23,7 @@ const QUERIES: &str = include_str!("queries.sql");
 
 /// How to run.
 #[derive(Clone, Debug)]
-pub struct Options {
+pub(crate) struct Options {
     /// Gateways; streams are dealt to them in turn.
     pub urls: Vec<Gateway>,
     /// Streams.
@@ -46,7 +46,7 @@ fn queries() -> Vec<&'static str> {
 }
 
 /// Runs the streams.
-pub async fn measure(options: &Options) -> Result<Outcome> {
+pub(crate) async fn measure(options: &Options) -> Result<Outcome> {
     ensure!(options.queries.iter().all(|n| (1..=KINDS.len()).contains(n)), "queries are numbered from 1 to {}", KINDS.len());
     let session = Session::connect(&options.urls[0]).await?;
     let server = server_name(&session).await?;

@@ -5,7 +5,7 @@ use crate::frame::tables::Schema;
 pub(super) const SCHEMA: Schema<'static> = Schema { workload: "tpch", statements: &CREATE };
 
 /// Statements that make the schema; harmless if it is there.
-pub const CREATE: [&str; 14] = [
+pub(crate) const CREATE: [&str; 14] = [
     "create table if not exists region (r_regionkey int primary key, r_name char(25) not null, r_comment varchar(152))",
     "create table if not exists nation (n_nationkey int primary key, n_name char(25) not null, n_regionkey int not null, n_comment varchar(152))",
     "create table if not exists part (p_partkey int primary key, p_name varchar(55) not null, p_mfgr char(25) not null, p_brand char(10) not null, \

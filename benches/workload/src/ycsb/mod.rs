@@ -33,7 +33,7 @@ use crate::frame::stats::Stats;
 use crate::frame::tables::Schema;
 
 /// Kinds of transactions, in the order of the figures.
-pub const KINDS: [&str; 5] = ["read", "update", "insert", "scan", "read-modify-write"];
+pub(crate) const KINDS: [&str; 5] = ["read", "update", "insert", "scan", "read-modify-write"];
 /// Fields of a record.
 const FIELDS: usize = 10;
 /// Characters of a field.
@@ -103,7 +103,7 @@ fn field(rng: &mut impl Rng) -> String {
 }
 
 /// Loads records `0..records`, unless they are there. Answers the rows loaded.
-pub async fn init(urls: &[Gateway], records: u64, connections: usize, seed: u64) -> Result<u64> {
+pub(crate) async fn init(urls: &[Gateway], records: u64, connections: usize, seed: u64) -> Result<u64> {
     let session = Session::connect(&urls[0]).await?;
     SCHEMA.create(&session).await?;
     let mut missing = Vec::new();
@@ -134,7 +134,7 @@ async fn load(session: &Session, part: Numbers, seed: u64) -> Result<u64, Error>
 }
 
 /// Runs one of the six.
-pub async fn measure(run_options: &RunOptions, letter: Letter) -> Result<Outcome> {
+pub(crate) async fn measure(run_options: &RunOptions, letter: Letter) -> Result<Outcome> {
     let urls = &run_options.urls;
     let session = Session::connect(&urls[0]).await?;
     SCHEMA.ensure_own(&session).await?;

@@ -72,11 +72,11 @@ pub struct TlsPaths {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TransportLimits {
     /// Most envelopes waiting for one stream.
-    pub queue_envelopes: usize,
+    pub(crate) queue_envelopes: usize,
     /// About the most body bytes waiting for one stream.
-    pub queue_bytes: usize,
+    pub(crate) queue_bytes: usize,
     /// Most requests of one incoming stream that are executed at once; beyond it the stream is not read.
-    pub requests_per_stream: usize,
+    pub(crate) requests_per_stream: usize,
 }
 
 impl Default for TransportLimits {
@@ -335,7 +335,7 @@ impl GrpcTransport {
     }
 
     /// Counters since the start.
-    pub fn counters(&self) -> Vec<(&'static str, u64)> {
+    pub(crate) fn counters(&self) -> Vec<(&'static str, u64)> {
         self.core.inbox.counters.snapshot()
     }
 

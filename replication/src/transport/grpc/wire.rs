@@ -55,12 +55,12 @@ pub(super) fn class(number: u32) -> Option<TrafficClass> {
 }
 
 impl Envelope {
-    pub fn of(kind: Kind, service: Option<Service>, correlation: u64, body: Bytes) -> Self {
+    pub(crate) fn of(kind: Kind, service: Option<Service>, correlation: u64, body: Bytes) -> Self {
         Envelope { kind: kind.into(), service: service.map_or(0, service_number), correlation, body }
     }
 
     /// The answer to a request.
-    pub fn answer(correlation: u64, outcome: Result<Bytes, String>) -> Self {
+    pub(crate) fn answer(correlation: u64, outcome: Result<Bytes, String>) -> Self {
         match outcome {
             Ok(body) => Envelope::of(Kind::Answer, None, correlation, body),
             Err(mut reason) => {
@@ -72,7 +72,7 @@ impl Envelope {
     }
 
     /// What an answer or refusal says; `None` if this envelope is neither.
-    pub fn outcome(self) -> Option<Result<Bytes, String>> {
+    pub(crate) fn outcome(self) -> Option<Result<Bytes, String>> {
         match self.kind() {
             Kind::Answer => Some(Ok(self.body)),
             Kind::Refusal => Some(Err(String::from_utf8_lossy(&self.body).into_owned())),
@@ -82,11 +82,11 @@ impl Envelope {
 }
 
 impl Frame {
-    pub fn of(stamp: Stamp, envelopes: Vec<Envelope>) -> Self {
+    pub(crate) fn of(stamp: Stamp, envelopes: Vec<Envelope>) -> Self {
         Frame { clock_reading: stamp.reading.as_raw(), clock_error_nanos: stamp.error_nanos, envelopes, version: stamp.version.0 }
     }
 
-    pub fn stamp(&self) -> Stamp {
+    pub(crate) fn stamp(&self) -> Stamp {
         let (reading, error_nanos) = (Timestamp::from_raw(self.clock_reading), self.clock_error_nanos);
         Stamp { reading, error_nanos, version: Version(self.version) }
     }

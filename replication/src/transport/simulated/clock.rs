@@ -18,18 +18,18 @@ pub struct SimulatedTime {
 
 impl SimulatedTime {
     /// Time begins now. Must be called inside a tokio runtime (with paused time, for determinism).
-    pub fn start() -> Self {
+    pub(crate) fn start() -> Self {
         SimulatedTime { start: Instant::now() }
     }
 
     /// A node's clock, exact at first, that promises to be off by at most `error`.
-    pub fn clock(&self, error: Duration) -> Arc<SimulatedClock> {
+    pub(crate) fn clock(&self, error: Duration) -> Arc<SimulatedClock> {
         let error_nanos = AtomicU64::new(u64::try_from(error.as_nanos()).unwrap_or(u64::MAX));
         Arc::new(SimulatedClock { time: *self, skew_nanos: AtomicI64::new(0), error_nanos })
     }
 
     /// Nanoseconds since the Unix epoch, truly.
-    pub fn unix_nanos(&self) -> u64 {
+    pub(crate) fn unix_nanos(&self) -> u64 {
         START_UNIX_NANOS + self.start.elapsed().as_nanos() as u64
     }
 }
@@ -50,7 +50,7 @@ impl SimulatedClock {
     }
 
     /// From now on this clock promises this bound.
-    pub fn set_error(&self, error: Duration) {
+    pub(crate) fn set_error(&self, error: Duration) {
         self.error_nanos.store(u64::try_from(error.as_nanos()).unwrap_or(u64::MAX), Relaxed);
     }
 }

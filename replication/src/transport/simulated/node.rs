@@ -33,12 +33,12 @@ impl SimulatedTransport {
     }
 
     /// Where others reach this process.
-    pub fn address(&self) -> &str {
+    pub(crate) fn address(&self) -> &str {
         &self.address
     }
 
     /// Counters since the start.
-    pub fn counters(&self) -> Vec<(&'static str, u64)> {
+    pub(crate) fn counters(&self) -> Vec<(&'static str, u64)> {
         self.inbox.counters.snapshot()
     }
 

@@ -22,7 +22,7 @@ const LOGIN_TYPES: [&str; 3] = ["jwt", "at+jwt", "jose"];
 
 /// Flags of login by token.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub struct JwtFlags {
+pub(crate) struct JwtFlags {
     /// Accepts JSON Web Tokens with this `iss` claim where a rule in --hba-file has the method `jwt`. Without that file, only the HTTP port
     /// accepts them.
     #[arg(long, value_name = "ISSUER", requires_all = ["jwt_audience", "jwt_keys"])]
@@ -44,7 +44,7 @@ pub struct JwtFlags {
 
 /// Verifies the tokens of one issuer.
 #[derive(Debug)]
-pub struct TokenVerifier {
+pub(crate) struct TokenVerifier {
     issuer: String,
     audiences: Vec<String>,
     claim: String,

@@ -117,7 +117,7 @@ impl Sample {
     }
 
     /// The clean file.
-    pub fn clean(&self) -> Vec<u8> {
+    pub(crate) fn clean(&self) -> Vec<u8> {
         self.text(PLAIN).into_bytes()
     }
 
@@ -263,7 +263,7 @@ impl Sample {
     }
 
     /// The ways that are no text: JSON and workbooks.
-    pub fn others(&self) -> Vec<Variant> {
+    pub(crate) fn others(&self) -> Vec<Variant> {
         let mut all = vec![];
         let mut add = |name: &str, bytes: Vec<u8>, extension, same| all.push(Variant { name: name.into(), bytes, extension, same });
         let is_plain = |at: usize, value: &str| self.numbers.contains(&at) || matches!(value, "true" | "false");

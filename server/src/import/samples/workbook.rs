@@ -61,7 +61,7 @@ const PACKAGE: &str = "http://schemas.openxmlformats.org/package/2006";
 const SHEET_TYPE: &str = "application/vnd.openxmlformats-officedocument.spreadsheetml";
 
 /// A workbook with the columns `id` and `v`. Each cell of `v` is given as its format code and its XML content.
-pub fn formatted(cells: &[(&str, &str)], is_1904: bool) -> Vec<u8> {
+pub(crate) fn formatted(cells: &[(&str, &str)], is_1904: bool) -> Vec<u8> {
     let mut sheet = Sheet::new("Data", &[vec!["id".into(), "v".into()]], &[], &[]);
     for (at, (_, content)) in cells.iter().enumerate() {
         let row = at + 2;

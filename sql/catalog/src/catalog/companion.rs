@@ -12,7 +12,7 @@ use super::descriptor::{IndexDescriptor, TableDescriptor};
 use super::large_values::in_index;
 
 /// The cluster version from which indexes have companions.
-pub const SINCE: Version = Version::INDEX_COMPANIONS;
+pub(crate) const SINCE: Version = Version::INDEX_COMPANIONS;
 
 /// How a pinned text begins the name of a user's routine, operator or cast.
 const USER_OBJECTS: [&str; 3] = ["\"@f", "\"@o", "\"@c"];

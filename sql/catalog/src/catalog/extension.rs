@@ -103,7 +103,7 @@ pub fn excludes_citext(operator: &BinaryOperator) -> bool {
 }
 
 /// What is printed before the name of an extension's object: `schema.`, or nothing if the search path has the schema.
-pub fn prefix(extension: Option<&str>) -> String {
+pub(crate) fn prefix(extension: Option<&str>) -> String {
     match extension.and_then(|extension| own::seen()?.extension_schema(extension)) {
         Some((schema, false)) => format!("{}.", quote_ident(&schema)),
         _ => String::new(),

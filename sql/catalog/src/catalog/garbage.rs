@@ -41,7 +41,7 @@ pub const COLLECT_EVERY: Duration = Duration::from_secs(10);
 
 /// What is to be deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Garbage {
+pub(crate) struct Garbage {
     /// A table's storage.
     pub storage: Oid,
     /// One of its indexes; `None`: all.
@@ -82,7 +82,7 @@ impl Garbage {
 }
 
 /// Collects for as long as it is polled, for programs that run no jobs.
-pub async fn run(store: &CatalogStore) {
+pub(crate) async fn run(store: &CatalogStore) {
     let mut collector = Collector::default();
     loop {
         tokio::time::sleep(COLLECT_EVERY).await;

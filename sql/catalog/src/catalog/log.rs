@@ -19,11 +19,11 @@ use super::descriptor::Oid;
 const OBJECTS_MAX: usize = 1024;
 
 /// An object: the letter of its kind, and its OID.
-pub type Changed = (u8, Oid);
+pub(crate) type Changed = (u8, Oid);
 
 /// The changes of the last versions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ChangeLog {
+pub(crate) struct ChangeLog {
     /// Every node that changes the catalog writes this log and the keys of names, now and for ever. This is set once the cluster can no longer have nodes of a
     /// release that does not write them.
     pub names_kept: bool,

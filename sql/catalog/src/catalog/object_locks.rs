@@ -131,7 +131,7 @@ impl Target {
     }
 
     /// A table in which these columns are set. Generated and hidden columns may change with them.
-    pub fn updated(relation: Oid, table: &TableDescriptor, assigned: &[u32]) -> Self {
+    pub(crate) fn updated(relation: Oid, table: &TableDescriptor, assigned: &[u32]) -> Self {
         let changes = |id: u32| assigned.contains(&id) || table.column(id).is_some_and(|column| column.generated.is_some());
         let is_hidden = |id: u32| table.column(id).is_some_and(|column| column.hidden);
         let mut referencing = table.foreign_keys.iter().flat_map(|key| &key.columns);

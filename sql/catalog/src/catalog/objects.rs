@@ -49,12 +49,12 @@ impl Kind {
         &[Kind::Database, Kind::Schema, Kind::Relation, Kind::Role, Kind::Comment, Kind::Type, Kind::Routines, Kind::UserObjects];
 
     /// The kind with descriptors that has this letter.
-    pub fn of_letter(letter: u8) -> Option<Kind> {
+    pub(crate) fn of_letter(letter: u8) -> Option<Kind> {
         Kind::DESCRIBED.iter().copied().find(|kind| kind.letter() == letter)
     }
 
     /// The letter that stands for it in keys.
-    pub const fn letter(self) -> u8 {
+    pub(crate) const fn letter(self) -> u8 {
         match self {
             Kind::Database => b'd',
             Kind::Schema => b's',
@@ -174,7 +174,7 @@ impl<T: Described> Objects<T> {
     }
 
     /// All of them, by OID.
-    pub fn iter(&self) -> impl Iterator<Item = (&Oid, &Arc<T>)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&Oid, &Arc<T>)> {
         uses::everything();
         self.by_oid.iter().inspect(|_| visits::count())
     }
@@ -185,7 +185,7 @@ impl<T: Described> Objects<T> {
     }
 
     /// Those that refer to a type or relation, by OID. A later one may too, so the caller relies on the whole catalog.
-    pub fn users_of(&self, used: Oid) -> impl Iterator<Item = &Arc<T>> {
+    pub(crate) fn users_of(&self, used: Oid) -> impl Iterator<Item = &Arc<T>> {
         self.users_with_oids(used).map(|(_, user)| user)
     }
 
@@ -230,7 +230,7 @@ impl<T: Described> Objects<T> {
     }
 
     /// Removes one.
-    pub fn remove(&mut self, oid: &Oid) -> Option<Arc<T>> {
+    pub(crate) fn remove(&mut self, oid: &Oid) -> Option<Arc<T>> {
         let object = self.by_oid.remove(oid)?;
         for (user, used) in self.references.range((*oid, 0)..=(*oid, Oid::MAX)).copied().collect::<Vec<_>>() {
             self.references.remove(&(user, used));
@@ -279,7 +279,7 @@ impl<T: Described> FromIterator<(Oid, Arc<T>)> for Objects<T> {
 }
 
 /// What a name stands for.
-pub trait Named: Copy + PartialEq {
+pub(crate) trait Named: Copy + PartialEq {
     /// The object that has the name.
     fn owner(self) -> Oid;
 }
@@ -329,7 +329,7 @@ impl<T: Described, N: Named> Names<T, N> {
     }
 
     /// Takes a name from what it stands for, if it still does.
-    pub fn remove(&mut self, within: Oid, name: &str, named: N) {
+    pub(crate) fn remove(&mut self, within: Oid, name: &str, named: N) {
         let place = Place(within, name);
         if self.names.get(&place) == Some(&named) {
             self.names.remove(&place);
@@ -372,7 +372,7 @@ impl<T> Statistics<T> {
     }
 
     /// Forgets a table.
-    pub fn remove(&mut self, table: Oid) {
+    pub(crate) fn remove(&mut self, table: Oid) {
         self.0.remove(&table);
     }
 }

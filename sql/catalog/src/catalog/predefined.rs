@@ -70,7 +70,7 @@ static ROLES: LazyLock<Vec<Arc<RoleDescriptor>>> = LazyLock::new(|| {
 });
 
 /// Those of the session's release, by OID.
-pub fn all() -> &'static [Arc<RoleDescriptor>] {
+pub(crate) fn all() -> &'static [Arc<RoleDescriptor>] {
     &ROLES[..ROLES.partition_point(|role| role.id < MAINTAIN || Release::is_18())]
 }
 
@@ -80,7 +80,7 @@ pub fn role(oid: Oid) -> Option<&'static Arc<RoleDescriptor>> {
 }
 
 /// The one of a name.
-pub fn named(name: &str) -> Option<&'static Arc<RoleDescriptor>> {
+pub(crate) fn named(name: &str) -> Option<&'static Arc<RoleDescriptor>> {
     if name.starts_with("pg_") { all().iter().find(|role| role.name == name) } else { None }
 }
 

@@ -29,13 +29,13 @@ pub const EVENT_TRIGGER: DataType = DataType(3838);
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Overloads {
     /// The key of the descriptor. SQL never shows it.
-    pub id: Oid,
+    pub(crate) id: Oid,
     /// Their schema.
-    pub schema: Oid,
+    pub(crate) schema: Oid,
     /// Their name.
     pub name: String,
     /// By OID; never empty.
-    pub routines: Vec<Arc<Routine>>,
+    pub(crate) routines: Vec<Arc<Routine>>,
 }
 
 impl Described for Overloads {

@@ -15,11 +15,11 @@ pub struct TermKey {
     /// Place in the table's row.
     pub ordinal: usize,
     /// Place in the key, the number of a partition aside.
-    pub place: u8,
+    pub(crate) place: u8,
     /// How its values become terms.
     pub class: TermClass,
     /// Whether an array must not have NULL elements, as in the `gist` classes of `intarray`.
-    pub refuses_nulls: bool,
+    pub(crate) refuses_nulls: bool,
 }
 
 impl TermKey {

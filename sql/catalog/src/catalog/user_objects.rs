@@ -17,9 +17,9 @@ use crate::types::{CastContext, DataType};
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct UserObjects {
     /// The database, which is also the key of the descriptor.
-    pub database: Oid,
+    pub(crate) database: Oid,
     /// By OID; never empty in the store.
-    pub objects: Vec<Arc<UserObject>>,
+    pub(crate) objects: Vec<Arc<UserObject>>,
 }
 
 impl Described for UserObjects {

@@ -37,12 +37,12 @@ pub struct Uses {
 
 impl Uses {
     /// Whether any change of the catalog is one of what was looked at.
-    pub fn everything(&self) -> bool {
+    pub(crate) fn everything(&self) -> bool {
         self.everything
     }
 
     /// Whether nothing was looked at.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         !self.everything && self.looked.is_empty()
     }
 

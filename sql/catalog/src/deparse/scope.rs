@@ -148,7 +148,7 @@ impl<'s> Scope<'s> {
     }
 
     /// A relation whose whole row a name means.
-    pub fn relation(&self, name: &str) -> Option<&ScopeRelation> {
+    pub(crate) fn relation(&self, name: &str) -> Option<&ScopeRelation> {
         self.relations.iter().find(|r| r.name == name).or_else(|| self.outer?.relation(name))
     }
 

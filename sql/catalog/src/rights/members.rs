@@ -96,7 +96,7 @@ pub(crate) mod tests {
     use crate::privileges::Membership;
 
     /// A role that is a member of others.
-    pub fn role(id: Oid, of: &[Oid]) -> RoleDescriptor {
+    pub(crate) fn role(id: Oid, of: &[Oid]) -> RoleDescriptor {
         let membership = |role: &Oid| Membership { role: *role, grantor: 10, admin: false };
         RoleDescriptor {
             id,

@@ -201,7 +201,7 @@ impl DdlRun<'_> {
     }
 
     /// Gives an index a companion, or changes its state.
-    pub fn set_companion(&mut self, table: Oid, index: u32, state: CompanionState) {
+    pub(crate) fn set_companion(&mut self, table: Oid, index: u32, state: CompanionState) {
         let Some(relation) = self.catalog().relations.get(&table) else { return };
         let mut relation = relation.as_ref().clone();
         if let RelationKind::Table(table) = &mut relation.kind
@@ -213,7 +213,7 @@ impl DdlRun<'_> {
     }
 
     /// Closes an index that disagrees with its table to readers. Writers keep maintaining it.
-    pub fn invalidate_index(&mut self, table: Oid, index: u32) {
+    pub(crate) fn invalidate_index(&mut self, table: Oid, index: u32) {
         let Some(relation) = self.catalog().relations.get(&table) else { return };
         let mut relation = relation.as_ref().clone();
         if let RelationKind::Table(t) = &mut relation.kind

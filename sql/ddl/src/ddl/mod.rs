@@ -109,7 +109,7 @@ use crate::types::DataType;
 use remove::dependents;
 
 /// Most columns a table may have (PostgreSQL: 1600).
-pub const MAX_COLUMNS: usize = 1600;
+pub(crate) const MAX_COLUMNS: usize = 1600;
 /// Most key columns of an index (PostgreSQL: 32).
 pub(crate) const MAX_INDEX_COLUMNS: usize = 32;
 
@@ -310,7 +310,7 @@ pub struct DdlRun<'a> {
 
 impl DdlRun<'_> {
     /// Carries out `ddl`; answers with the command tag.
-    pub async fn execute(&mut self, ddl: &Ddl) -> Result<String> {
+    pub(crate) async fn execute(&mut self, ddl: &Ddl) -> Result<String> {
         let before = Box::new(self.catalog().clone());
         let tag = self.change(ddl).await?;
         self.may_use_added_types(&before)?;

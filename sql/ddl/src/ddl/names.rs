@@ -11,7 +11,7 @@ use crate::front::statement::Persistence;
 pub use crate::functions::quote_ident as quote;
 
 /// The parts of a name; the front has folded them already.
-pub fn parts(name: &ast::ObjectName) -> Result<Vec<String>> {
+pub(crate) fn parts(name: &ast::ObjectName) -> Result<Vec<String>> {
     name.0
         .iter()
         .map(|p| match p {
@@ -22,7 +22,7 @@ pub fn parts(name: &ast::ObjectName) -> Result<Vec<String>> {
 }
 
 /// The name as the user wrote it, for messages.
-pub fn display(name: &ast::ObjectName) -> String {
+pub(crate) fn display(name: &ast::ObjectName) -> String {
     parts(name).map(|p| p.join(".")).unwrap_or_else(|_| name.to_string())
 }
 

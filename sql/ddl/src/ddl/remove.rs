@@ -99,7 +99,7 @@ impl DdlRun<'_> {
     }
 
     /// Drops relations and what depends on them, and says nothing of it.
-    pub fn discard(&mut self, relations: &[Oid]) -> Result<()> {
+    pub(crate) fn discard(&mut self, relations: &[Oid]) -> Result<()> {
         let said = self.notices.len();
         self.drop_relations(relations, "desired object(s)", true, None)?;
         self.notices.truncate(said);

@@ -6,7 +6,7 @@ use meridian_clock::thresholds;
 use crate::types::{Datum, limits};
 
 /// Bytes of a batch, about, at most.
-pub const BATCH_BYTES: usize = 256 * 1024;
+pub(crate) const BATCH_BYTES: usize = 256 * 1024;
 /// A batch of wide rows ends at about this many bytes, however few rows it has.
 pub(super) const WIDE_BATCH_BYTES: usize = 4 << 20;
 /// Of a batch with more rows, only every so many rows are measured.
@@ -38,7 +38,7 @@ impl RowBatch {
         RowBatch { width, len: 0, datums: Vec::new() }
     }
     /// An empty batch with room for `rows`.
-    pub fn with_capacity(width: usize, rows: usize) -> Self {
+    pub(crate) fn with_capacity(width: usize, rows: usize) -> Self {
         RowBatch { width, len: 0, datums: Vec::with_capacity(width * rows) }
     }
     /// Whether there is no row.
@@ -85,7 +85,7 @@ impl RowBatch {
         self.len += 1;
     }
     /// Appends `left ++ nulls`.
-    pub fn push_padded(&mut self, left: &[Datum], nulls: usize) {
+    pub(crate) fn push_padded(&mut self, left: &[Datum], nulls: usize) {
         self.datums.extend_from_slice(left);
         self.datums.extend(std::iter::repeat_n(Datum::Null, nulls));
         self.len += 1;
@@ -121,7 +121,7 @@ impl RowBatch {
         self.len -= rows;
     }
     /// Keeps the rows for which `keep` says so.
-    pub fn retain(&mut self, keep: &[bool]) {
+    pub(crate) fn retain(&mut self, keep: &[bool]) {
         if self.width == 0 {
             self.len = keep.iter().filter(|k| **k).count();
             return;

@@ -209,43 +209,43 @@ pub struct ExecContext<'a> {
 #[derive(Default)]
 pub struct ExecState {
     /// Rows of enclosing queries; the nearest is last.
-    pub outer: Vec<Arc<[Datum]>>,
+    pub(crate) outer: Vec<Arc<[Datum]>>,
     /// Results of subqueries, by the address of their plan.
-    pub subqueries: FxHashMap<usize, SubqueryState>,
+    pub(crate) subqueries: FxHashMap<usize, SubqueryState>,
     /// CTEs by id.
-    pub ctes: FxHashMap<usize, CteBuffer>,
+    pub(crate) ctes: FxHashMap<usize, CteBuffer>,
     /// Work tables of recursive unions by id.
-    pub work_tables: FxHashMap<usize, Arc<Vec<super::batch::RowBatch>>>,
+    pub(crate) work_tables: FxHashMap<usize, Arc<Vec<super::batch::RowBatch>>>,
     /// Foreign key work of this statement.
-    pub checks: StatementChecks,
+    pub(crate) checks: StatementChecks,
     /// Its triggers.
-    pub triggers: StatementTriggers,
+    pub(crate) triggers: StatementTriggers,
     /// Whether other statements may run while it writes.
-    pub reentry: Reentry,
+    pub(crate) reentry: Reentry,
     /// When its settings can change.
-    pub setting_order: SettingOrder,
+    pub(crate) setting_order: SettingOrder,
     /// The statement changes rows at one place only.
-    pub writes_once: bool,
+    pub(crate) writes_once: bool,
     /// The rows that it has changed, of tables that it reaches at several places.
-    pub written: WrittenRows,
+    pub(crate) written: WrittenRows,
     /// The statement changes no rows.
-    pub only_reads: bool,
+    pub(crate) only_reads: bool,
     /// READ COMMITTED: the statement reads tables at several places, all of which must see the same rows.
-    pub several_reads: bool,
+    pub(crate) several_reads: bool,
     /// Rows inserted, updated or deleted by the statement proper.
-    pub affected: u64,
+    pub(crate) affected: u64,
     /// Rows in hand for which expressions will be computed after the one at hand: each may want a number of a sequence.
     pub rows_to_come: u64,
     /// How many calls of users' functions have begun, triggers included.
-    pub routine_calls: u64,
+    pub(crate) routine_calls: u64,
     /// The role that these calls run as, if it is not the session's: in a referential action, the owner of the child table.
-    pub routine_role: Option<Oid>,
+    pub(crate) routine_role: Option<Oid>,
     /// What scans need not read any more, by the address of their node.
-    pub bounds: FxHashMap<usize, Bound>,
+    pub(crate) bounds: FxHashMap<usize, Bound>,
     /// Figures by the address of the plan node, when asked for (`EXPLAIN ANALYZE`).
-    pub stats: Option<FxHashMap<usize, NodeStats>>,
+    pub(crate) stats: Option<FxHashMap<usize, NodeStats>>,
     /// Nodes of copied plans (CTEs) and the nodes they are copies of.
-    pub aliases: FxHashMap<usize, usize>,
+    pub(crate) aliases: FxHashMap<usize, usize>,
 }
 
 /// What `EXPLAIN ANALYZE` shows of a node.
@@ -301,7 +301,7 @@ impl ExecContext<'_> {
     }
 
     /// The catalog that decides the privileges on `relation`, and the relation as that catalog has it.
-    pub fn for_privileges(&self, relation: &Arc<RelationDescriptor>) -> (Arc<CatalogSnapshot>, Arc<RelationDescriptor>) {
+    pub(crate) fn for_privileges(&self, relation: &Arc<RelationDescriptor>) -> (Arc<CatalogSnapshot>, Arc<RelationDescriptor>) {
         let catalog = self.functions.newer_catalog().unwrap_or(&self.catalog);
         (catalog.clone(), catalog.relations.get(&relation.id).unwrap_or(relation).clone())
     }
@@ -339,7 +339,7 @@ impl ExecContext<'_> {
     }
 
     /// `Txn::scan`, given up on cancellation. Large values of the columns that the scan names are in its rows.
-    pub async fn scan(&mut self, scan: Scan) -> Result<Page> {
+    pub(crate) async fn scan(&mut self, scan: Scan) -> Result<Page> {
         self.scan_page(scan, false).await
     }
 
@@ -369,12 +369,12 @@ impl ExecContext<'_> {
     }
 
     /// `Txn::scan_snapshot_rows`, given up on cancellation.
-    pub async fn scan_snapshot_rows(&mut self, scan: Scan) -> Result<Page> {
+    pub(crate) async fn scan_snapshot_rows(&mut self, scan: Scan) -> Result<Page> {
         self.scan_page(scan, true).await
     }
 
     /// `Txn::check_not_moved`, given up on cancellation.
-    pub async fn check_not_moved(&mut self, keys: &[Key]) -> Result<()> {
+    pub(crate) async fn check_not_moved(&mut self, keys: &[Key]) -> Result<()> {
         if keys.is_empty() {
             return Ok(());
         }
@@ -389,13 +389,13 @@ impl ExecContext<'_> {
     }
 
     /// `Txn::locked_by_others`, given up on cancellation.
-    pub async fn locked_by_others(&mut self, span: Span) -> Result<Option<Vec<Key>>> {
+    pub(crate) async fn locked_by_others(&mut self, span: Span) -> Result<Option<Vec<Key>>> {
         let outcome = self.cancel.run(self.txn.locked_by_others(span)).await?;
         self.outcome(outcome)
     }
 
     /// `Txn::scan_many`, given up on cancellation.
-    pub async fn scan_many(&mut self, scans: Vec<Scan>) -> Result<Vec<Page>> {
+    pub(crate) async fn scan_many(&mut self, scans: Vec<Scan>) -> Result<Vec<Page>> {
         let asked = if scans.iter().any(may_have_references) { scans.clone() } else { Vec::new() };
         let outcome = self.cancel.run(reading(self.functions.monitor(), self.txn.scan_many(scans))).await?;
         let outcome_of = |at: usize| outcome.as_ref().map(|pages| &pages[at]);
@@ -431,7 +431,7 @@ impl ExecContext<'_> {
     }
 
     /// `Txn::scan_ranges`, given up on cancellation.
-    pub async fn scan_ranges(&mut self, span: Span, most: usize) -> Result<Vec<Span>> {
+    pub(crate) async fn scan_ranges(&mut self, span: Span, most: usize) -> Result<Vec<Span>> {
         let outcome = self.cancel.run(self.txn.scan_ranges(span, most)).await?;
         self.outcome(outcome)
     }
@@ -461,7 +461,7 @@ impl ExecContext<'_> {
     }
 
     /// A relation by OID, which the catalog must have.
-    pub fn relation(&self, oid: u32) -> Result<Arc<RelationDescriptor>> {
+    pub(crate) fn relation(&self, oid: u32) -> Result<Arc<RelationDescriptor>> {
         self.catalog
             .relations
             .get(&oid)
@@ -471,7 +471,7 @@ impl ExecContext<'_> {
 }
 
 /// The table of a relation that the planner or the catalog says is one.
-pub fn table_of(relation: &RelationDescriptor) -> Result<&TableDescriptor> {
+pub(crate) fn table_of(relation: &RelationDescriptor) -> Result<&TableDescriptor> {
     relation.table().ok_or_else(|| SqlError::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table", relation.name)))
 }
 
@@ -511,11 +511,11 @@ impl ExecContext<'_> {
     }
 
     /// Buffers a write.
-    pub fn put(&mut self, key: Key, value: Bytes, expect: Expect) -> Result<()> {
+    pub(crate) fn put(&mut self, key: Key, value: Bytes, expect: Expect) -> Result<()> {
         self.txn.write(key, Some(value), expect).map_err(kv_error)
     }
     /// Buffers a delete. A row that the statement has locked takes its large values along.
-    pub fn delete(&mut self, key: Key) -> Result<()> {
+    pub(crate) fn delete(&mut self, key: Key) -> Result<()> {
         self.delete_large_values(&key)?;
         self.txn.write(key, None, Expect::AsRead).map_err(kv_error)
     }

@@ -41,7 +41,7 @@ const RECENT_BATCHES: usize = 6;
 type Line = Option<u64>;
 
 /// A load in progress. Rows given to [`BulkWriter::push`] are buffered; [`BulkWriter::finish`] writes the rest.
-pub struct BulkWriter {
+pub(crate) struct BulkWriter {
     writer: TableWriter,
     checks: Arc<RowChecks>,
     /// Where the entries of each index lie, and the chunks of large values.

@@ -39,7 +39,7 @@ impl Default for MemoryBudget {
 
 impl MemoryBudget {
     /// A budget of `limit` bytes.
-    pub fn new(limit: usize) -> Self {
+    pub(crate) fn new(limit: usize) -> Self {
         MemoryBudget { shared: Arc::new(Shared { used: AtomicUsize::new(0), node: None }), limit }
     }
     /// A budget of `limit` bytes that is part of a node's.
@@ -48,7 +48,7 @@ impl MemoryBudget {
         MemoryBudget { shared: Arc::new(Shared { used: AtomicUsize::new(0), node: Some(node) }), limit }
     }
     /// Bytes that are held now.
-    pub fn used(&self) -> usize {
+    pub(crate) fn used(&self) -> usize {
         self.shared.used.load(Ordering::Relaxed)
     }
     /// A reservation of nothing, to grow.
@@ -74,12 +74,12 @@ impl Reservation {
         (used.fetch_add(bytes, Ordering::Relaxed) + bytes, is_above)
     }
     /// Adds `bytes`; answers whether the query is still within its budget. Past it the caller spills.
-    pub fn grow(&mut self, bytes: usize) -> bool {
+    pub(crate) fn grow(&mut self, bytes: usize) -> bool {
         let (used, node_is_short) = self.add(bytes, Level::Spill);
         used <= self.budget.limit && !(node_is_short && self.held >= NODE_SPILL_BYTES_MIN)
     }
     /// Adds `bytes` that cannot be spilled. `53200` at four times the budget or its default, whichever is more, or when the node is full.
-    pub fn require(&mut self, bytes: usize, what: &str) -> Result<()> {
+    pub(crate) fn require(&mut self, bytes: usize, what: &str) -> Result<()> {
         let (used, node_is_full) = self.add(bytes, Level::Full);
         let limit = self.budget.limit.max(DEFAULT_WORK_MEM_BYTES).saturating_mul(4);
         if used > limit {
@@ -93,12 +93,12 @@ impl Reservation {
         Ok(())
     }
     /// Gives everything back.
-    pub fn release(&mut self) {
+    pub(crate) fn release(&mut self) {
         self.budget.shared.used.fetch_sub(self.held, Ordering::Relaxed);
         (self.held, self.charge) = (0, Charge::default());
     }
     /// Bytes held.
-    pub fn held(&self) -> usize {
+    pub(crate) fn held(&self) -> usize {
         self.held
     }
 }

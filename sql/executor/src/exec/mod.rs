@@ -90,7 +90,7 @@ use spill::RowStore;
 
 /// The state of one plan node in one execution.
 #[async_trait]
-pub trait Operator: Send {
+pub(crate) trait Operator: Send {
     /// The next rows of `plan`, which is always the node that this operator was opened for. `None`: no more, ever. Batches may be empty.
     async fn next(&mut self, plan: &Plan, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>>;
     /// The same for whoever understands columns: the next rows in whatever form they are there.
@@ -116,7 +116,7 @@ pub trait Operator: Send {
 
 /// An operator that yields rows or columns, whichever it has at the moment. What one who wants rows has not taken of a batch in columns is kept for him.
 #[async_trait]
-pub trait Columnar: Send {
+pub(crate) trait Columnar: Send {
     /// The next rows of `plan` in whatever form they are there. `None`: no more, ever.
     async fn batch(&mut self, plan: &Plan, cx: &mut ExecContext<'_>) -> Result<Option<Batch>>;
     /// Where the rest of a batch is kept.
@@ -194,12 +194,12 @@ struct Operators {
 }
 
 /// Begins to run a plan. Nothing happens until the first `next`.
-pub fn open(plan: &Arc<Plan>) -> Execution {
+pub(crate) fn open(plan: &Arc<Plan>) -> Execution {
     open_with(plan, false)
 }
 
 /// Begins to run a plan, keeping figures of every node for `EXPLAIN ANALYZE` if `analyze`.
-pub fn open_with(plan: &Arc<Plan>, analyze: bool) -> Execution {
+pub(crate) fn open_with(plan: &Arc<Plan>, analyze: bool) -> Execution {
     open_compiled(&Arc::new(CompiledPlan::for_operators(plan)), analyze)
 }
 

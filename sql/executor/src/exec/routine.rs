@@ -90,7 +90,7 @@ async fn run_function(args: &[Datum], cx: &mut ExecContext<'_>) -> Result<Return
 }
 
 /// Calls a function that returns one value. The first argument is the [`Callee`].
-pub async fn call(args: &[Datum], cx: &mut ExecContext<'_>) -> Result<Datum> {
+pub(crate) async fn call(args: &[Datum], cx: &mut ExecContext<'_>) -> Result<Datum> {
     let (callee, args) = callee_of(args)?;
     match (callee.converts_parts, args) {
         (Some(from), [value]) => Box::pin(super::json_casts::convert_parts(&callee, from, value, cx)).await,
@@ -106,7 +106,7 @@ pub(super) async fn call_one(callee: &Callee, args: &[Datum], cx: &mut ExecConte
 }
 
 /// Calls a function as a set: `emit` gets each value as a row of one column.
-pub async fn call_set(args: &[Datum], cx: &mut ExecContext<'_>, emit: &mut (dyn FnMut(Vec<Datum>) -> Result<()> + Send)) -> Result<()> {
+pub(crate) async fn call_set(args: &[Datum], cx: &mut ExecContext<'_>, emit: &mut (dyn FnMut(Vec<Datum>) -> Result<()> + Send)) -> Result<()> {
     let mut values = match run_function(args, cx).await? {
         Returned::Value(value) => return emit(vec![value]),
         Returned::Set(values) => values,
@@ -120,7 +120,7 @@ pub async fn call_set(args: &[Datum], cx: &mut ExecContext<'_>, emit: &mut (dyn 
 }
 
 /// Calls a trigger function, and returns the row that it returns.
-pub async fn call_trigger(trigger: &TriggerCall, cx: &mut ExecContext<'_>) -> Result<Option<Vec<Datum>>> {
+pub(crate) async fn call_trigger(trigger: &TriggerCall, cx: &mut ExecContext<'_>) -> Result<Option<Vec<Datum>>> {
     match run(RoutineCall::Trigger(trigger), cx).await? {
         Returned::Value(Datum::Record(row)) => Ok(Some(row.to_vec())),
         Returned::Value(Datum::Null) => Ok(None),

@@ -137,7 +137,7 @@ impl Sequences {
 }
 
 /// Whether RETURNING may use a sequence. Each row must then be computed and returned before the next one takes its numbers.
-pub fn is_used_in(returning: Option<&[Expr]>) -> bool {
+pub(crate) fn is_used_in(returning: Option<&[Expr]>) -> bool {
     let mut uses = |expr: &Expr| match expr {
         Expr::ExecutorCall { function, .. } => matches!(function.0.name, "currval" | "lastval" | "nextval" | "setval"),
         Expr::Subquery { volatile, .. } => *volatile,
@@ -147,7 +147,7 @@ pub fn is_used_in(returning: Option<&[Expr]>) -> bool {
 }
 
 /// Calls an executor function: the sequence functions here, the others through the session's hook.
-pub async fn call(function: &'static FunctionDef, args: &[Datum], cx: &mut ExecContext<'_>) -> Result<Datum> {
+pub(crate) async fn call(function: &'static FunctionDef, args: &[Datum], cx: &mut ExecContext<'_>) -> Result<Datum> {
     if !matches!(function.name, "clock_timestamp" | "currval" | "lastval" | "pg_notify" | "set_config" | "uuidv7") {
         // A transaction that began again at another node would repeat what no rollback takes back.
         cx.txn.probe_leaseholder(false);

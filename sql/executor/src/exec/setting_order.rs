@@ -28,7 +28,7 @@ use crate::types::{DataType, Datum};
 
 /// When the settings of one execution can change.
 #[derive(Default)]
-pub struct SettingOrder {
+pub(crate) struct SettingOrder {
     /// For each row, and another operator reads them.
     pub(super) is_interleaved: bool,
     /// Between fetches.

@@ -133,7 +133,7 @@ pub(crate) fn can_settle(plan: &Plan) -> bool {
 }
 
 /// A copy of such a plan for one run.
-pub fn settled(plan: &Plan, cx: &mut ExecContext<'_>) -> Arc<Plan> {
+pub(crate) fn settled(plan: &Plan, cx: &mut ExecContext<'_>) -> Arc<Plan> {
     let mut copy = Plan::clone(plan);
     settle_node(&mut copy, &mut cx.eval());
     Arc::new(copy)

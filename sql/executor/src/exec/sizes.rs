@@ -63,7 +63,7 @@ pub(crate) fn is_size_function(name: &str) -> bool {
 }
 
 /// The size of an object; NULL for an OID that names none. `fork` is the second argument of `pg_relation_size`.
-pub async fn call(name: &str, object: &Datum, fork: Option<&Datum>, cx: &mut ExecContext<'_>) -> Result<Datum> {
+pub(crate) async fn call(name: &str, object: &Datum, fork: Option<&Datum>, cx: &mut ExecContext<'_>) -> Result<Datum> {
     let bytes = match name {
         "pg_database_size" => database_size(object, cx).await?,
         "pg_tablespace_size" => tablespace_size(object, cx).await?,

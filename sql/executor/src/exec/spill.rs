@@ -117,7 +117,7 @@ impl SpillArea {
     }
 
     /// Bytes that the query has written so far.
-    pub fn written(&self) -> u64 {
+    pub(crate) fn written(&self) -> u64 {
         self.used.held.load(Ordering::Relaxed)
     }
 
@@ -128,7 +128,7 @@ impl SpillArea {
     }
 
     /// A new file for rows of `width` datums.
-    pub fn create(&self, width: usize) -> Result<SpillWriter> {
+    pub(crate) fn create(&self, width: usize) -> Result<SpillWriter> {
         let counted = Counted::new()?;
         self.used.files.fetch_add(1, Ordering::Relaxed);
         let file = BufWriter::new(self.new_file()?);
@@ -164,7 +164,7 @@ fn io_error(error: std::io::Error) -> SqlError {
 
 /// A file being written.
 #[derive(Debug)]
-pub struct SpillWriter {
+pub(crate) struct SpillWriter {
     area: SpillArea,
     file: BufWriter<TemporaryFile>,
     counted: Counted,
@@ -228,7 +228,7 @@ impl SpillWriter {
 
 /// A file being read.
 #[derive(Debug)]
-pub struct SpillReader {
+pub(crate) struct SpillReader {
     area: SpillArea,
     file: BufReader<TemporaryFile>,
     _counted: Counted,
@@ -349,7 +349,7 @@ impl RowStore {
         Ok(())
     }
     /// The next batch, a copy: the rows stay for another reading.
-    pub fn next(&mut self) -> Result<Option<RowBatch>> {
+    pub(crate) fn next(&mut self) -> Result<Option<RowBatch>> {
         if let Some(batch) = self.memory.get(self.position) {
             self.position += 1;
             return Ok(Some(batch.clone()));
@@ -374,11 +374,11 @@ impl RowStore {
         }
     }
     /// The batches in memory and the reader's position, for readers that keep their own cursor.
-    pub fn batch(&self, index: usize) -> Option<&RowBatch> {
+    pub(crate) fn batch(&self, index: usize) -> Option<&RowBatch> {
         self.memory.get(index)
     }
     /// Whether everything is in memory.
-    pub fn in_memory(&self) -> bool {
+    pub(crate) fn in_memory(&self) -> bool {
         self.overflow.is_none() && self.reader.is_none()
     }
 }
@@ -406,11 +406,11 @@ impl BatchLog {
         BatchLog { width, slots: Vec::new(), file: None, counted: None, area: area.clone(), reservation: memory.reservation() }
     }
     /// Batches so far.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.slots.len()
     }
     /// Whether there is none.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.slots.is_empty()
     }
     /// Appends a batch.

@@ -19,7 +19,7 @@ use crate::types::Datum;
 const ROWS_AT_ONCE: usize = 64;
 
 /// What is remembered of a subquery.
-pub struct SubqueryState {
+pub(crate) struct SubqueryState {
     /// The outer columns that it reads: (depth, ordinal), 1 being the row it is evaluated over.
     reads: Vec<(usize, usize)>,
     /// CTEs of a WITH around it that it reads.
@@ -86,7 +86,7 @@ pub async fn eval_suspending(expr: &Expr, row: &[Datum], cx: &mut ExecContext<'_
 /// The subqueries that have run for one row. Expressions that are evaluated with it share them: the columns of
 /// `SET (a, b) = (SELECT …)` come from one run.
 #[derive(Default)]
-pub struct SubqueryResults(Vec<(usize, Slot)>);
+pub(crate) struct SubqueryResults(Vec<(usize, Slot)>);
 
 impl SubqueryResults {
     /// The value of an expression over `row`, which is the same row in every call.
@@ -205,7 +205,7 @@ async fn collect(plan: &Plan, rows_max: usize, cx: &mut ExecContext<'_>) -> Resu
 }
 
 /// Evaluates `exprs` over every row of a batch. `suspending` says whether any of them may stop for a subquery.
-pub async fn project(exprs: &[&Expr], suspending: bool, input: &RowBatch, cx: &mut ExecContext<'_>) -> Result<RowBatch> {
+pub(crate) async fn project(exprs: &[&Expr], suspending: bool, input: &RowBatch, cx: &mut ExecContext<'_>) -> Result<RowBatch> {
     project_until(exprs, suspending, input, |_| false, cx).await
 }
 
@@ -284,7 +284,7 @@ async fn project_suspending(
 }
 
 /// Keeps the rows of a batch for which `predicate` is true.
-pub async fn filter(predicate: &Expr, suspending: bool, batch: &mut RowBatch, cx: &mut ExecContext<'_>) -> Result<()> {
+pub(crate) async fn filter(predicate: &Expr, suspending: bool, batch: &mut RowBatch, cx: &mut ExecContext<'_>) -> Result<()> {
     let mut keep = Vec::with_capacity(batch.len);
     if suspending {
         for row in batch.rows() {

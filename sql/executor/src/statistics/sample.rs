@@ -46,7 +46,7 @@ const PLACES_AT_ONCE: usize = 256;
 
 /// Rows of a table.
 #[derive(Debug, Default)]
-pub struct Sample {
+pub(crate) struct Sample {
     /// Rows that the table has, about.
     pub total: f64,
     /// Columns of a row.
@@ -92,7 +92,7 @@ impl Sample {
 }
 
 /// What reading rows needs.
-pub struct Reader<'a> {
+pub(crate) struct Reader<'a> {
     /// In which transaction.
     pub txn: &'a mut Txn,
     /// The store below.
@@ -106,11 +106,11 @@ pub struct Reader<'a> {
 }
 
 /// What becomes of a row once it is read: computed columns are filled in.
-pub type Complete<'c> = &'c (dyn Fn(&mut [Datum]) -> Result<()> + Send + Sync);
+pub(crate) type Complete<'c> = &'c (dyn Fn(&mut [Datum]) -> Result<()> + Send + Sync);
 
 /// A [`Complete`], and whether it reads the row.
 #[derive(Clone, Copy)]
-pub struct Completion<'c> {
+pub(crate) struct Completion<'c> {
     pub complete: Complete<'c>,
     pub reads_values: bool,
 }

@@ -8,7 +8,7 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::types::{CastContext, DataType, find_cast};
 
 /// `anycompatiblenonarray`
-pub const ANYCOMPATIBLENONARRAY: DataType = DataType(5079);
+pub(crate) const ANYCOMPATIBLENONARRAY: DataType = DataType(5079);
 
 pub(super) fn category(t: DataType) -> char {
     t.category()

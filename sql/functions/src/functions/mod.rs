@@ -193,7 +193,7 @@ impl std::fmt::Debug for FunctionDef {
 
 /// A call resolved by the binder.
 #[derive(Clone, Copy)]
-pub struct Resolved {
+pub(crate) struct Resolved {
     /// What to call.
     pub def: &'static FunctionDef,
     /// The concrete result type.

@@ -10,7 +10,7 @@ use crate::types::{DataType, Datum, compare_typed};
 ///
 /// # Errors
 /// None today; a type without an order would be one.
-pub fn order(a: &Datum, b: &Datum) -> Result<Ordering> {
+pub(crate) fn order(a: &Datum, b: &Datum) -> Result<Ordering> {
     Ok(a.compare(b))
 }
 

@@ -36,7 +36,7 @@ pub enum ComparisonKind {
 
 impl ComparisonKind {
     /// The kind of an operator by its name.
-    pub fn of(name: &str) -> Option<Self> {
+    pub(crate) fn of(name: &str) -> Option<Self> {
         Some(match name {
             "=" => Self::Eq,
             "<>" => Self::Ne,

@@ -35,7 +35,7 @@ pub struct ResolvedCall {
 
 impl ResolvedCall {
     /// The part executors need.
-    pub fn resolved(&self) -> Resolved {
+    pub(crate) fn resolved(&self) -> Resolved {
         Resolved { def: self.def, returns: self.returns }
     }
 }

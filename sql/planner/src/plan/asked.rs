@@ -57,11 +57,11 @@ struct Place {
 
 /// A relation's place in an [`Asking`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct PlaceId(usize);
+pub(crate) struct PlaceId(usize);
 
 /// Collects what a statement asks for.
 #[derive(Debug, Default)]
-pub struct Asking {
+pub(crate) struct Asking {
     places: Vec<Place>,
     reads: Vec<ColId>,
     functions: BTreeSet<Oid>,

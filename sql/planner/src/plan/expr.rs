@@ -81,15 +81,15 @@ pub enum Expr {
 #[derive(Debug)]
 pub struct DomainChecks {
     /// The domain, or an array of it: then each element is looked at.
-    pub ty: DataType,
+    pub(crate) ty: DataType,
     /// Name of the domain as messages have it.
-    pub shown: String,
+    pub(crate) shown: String,
     /// Schema and name, for the error's fields.
-    pub place: (String, String),
+    pub(crate) place: (String, String),
     /// NOT NULL.
-    pub not_null: bool,
+    pub(crate) not_null: bool,
     /// Constraints: name, and a condition on the value, which is column 0.
-    pub conditions: Vec<(String, Expr)>,
+    pub(crate) conditions: Vec<(String, Expr)>,
 }
 
 /// What a subquery expression yields.

@@ -22,68 +22,68 @@ use crate::types::DataType;
 /// A column's number in the statement.
 pub type ColId = usize;
 /// A set of columns.
-pub type ColSet = FxHashSet<ColId>;
+pub(crate) type ColSet = FxHashSet<ColId>;
 
 /// What is known of a column.
 #[derive(Clone, Debug)]
 pub struct ColInfo {
     /// Name.
-    pub name: String,
+    pub(crate) name: String,
     /// Type.
-    pub ty: DataType,
+    pub(crate) ty: DataType,
     /// Modifier.
-    pub typmod: i32,
+    pub(crate) typmod: i32,
     /// Table column it is.
-    pub origin: Option<(Oid, i16)>,
+    pub(crate) origin: Option<(Oid, i16)>,
     /// Never NULL where it is produced (outer joins above may still pad it).
-    pub not_null: bool,
+    pub(crate) not_null: bool,
 }
 
 /// A table in FROM, or a DML target.
 #[derive(Clone, Debug)]
 pub struct TableRel {
     /// Which.
-    pub table: Arc<RelationDescriptor>,
+    pub(crate) table: Arc<RelationDescriptor>,
     /// Alias, for EXPLAIN.
-    pub alias: String,
+    pub(crate) alias: String,
     /// All columns in descriptor order: number and column id.
-    pub cols: Vec<(ColId, u32)>,
+    pub(crate) cols: Vec<(ColId, u32)>,
     /// Conditions on them.
-    pub filter: Vec<Expr>,
+    pub(crate) filter: Vec<Expr>,
     /// Lock what passes.
-    pub lock: Option<RowLock>,
+    pub(crate) lock: Option<RowLock>,
 }
 
 /// Grouping.
 #[derive(Clone, Debug)]
 pub struct AggregateRel {
     /// What to group.
-    pub input: Rel,
+    pub(crate) input: Rel,
     /// Group columns. A plain column keeps its number unless there are grouping sets.
-    pub groups: Vec<(ColId, Expr)>,
+    pub(crate) groups: Vec<(ColId, Expr)>,
     /// Grouping sets over `groups`.
-    pub sets: Vec<Vec<usize>>,
+    pub(crate) sets: Vec<Vec<usize>>,
     /// Aggregates.
-    pub calls: Vec<(ColId, AggregateCall)>,
+    pub(crate) calls: Vec<(ColId, AggregateCall)>,
     /// `GROUPING()` uses.
-    pub grouping: Vec<(ColId, Vec<usize>)>,
+    pub(crate) grouping: Vec<(ColId, Vec<usize>)>,
 }
 
 /// A common table expression.
 #[derive(Clone, Debug)]
 pub struct CteRel {
     /// Unique in the statement.
-    pub id: usize,
+    pub(crate) id: usize,
     /// Name.
-    pub name: String,
+    pub(crate) name: String,
     /// Its tree.
-    pub rel: Rel,
+    pub(crate) rel: Rel,
     /// Its output.
-    pub cols: Vec<ColId>,
+    pub(crate) cols: Vec<ColId>,
     /// Data-modifying.
-    pub modifies: bool,
+    pub(crate) modifies: bool,
     /// MATERIALIZED (true), NOT MATERIALIZED (false).
-    pub materialized: Option<bool>,
+    pub(crate) materialized: Option<bool>,
 }
 
 /// In the place of a column id: the `tableoid` of a row of an inheritance parent. A lock with this column concerns only the rows of its own table.
@@ -93,92 +93,92 @@ pub const TABLEOID_COLUMN: u32 = u32::MAX;
 #[derive(Clone, Debug)]
 pub struct LockRel {
     /// Which.
-    pub table: Arc<RelationDescriptor>,
+    pub(crate) table: Arc<RelationDescriptor>,
     /// Its columns in the input.
-    pub cols: Vec<(ColId, u32)>,
+    pub(crate) cols: Vec<(ColId, u32)>,
     /// How.
-    pub lock: RowLock,
+    pub(crate) lock: RowLock,
     /// The query around asks for it, and it may be taken there.
-    pub pushed: bool,
+    pub(crate) pushed: bool,
 }
 
 /// INSERT.
 #[derive(Clone, Debug)]
 pub struct InsertRel {
     /// Target.
-    pub table: Arc<RelationDescriptor>,
+    pub(crate) table: Arc<RelationDescriptor>,
     /// Source and its columns, in the order of `columns`.
-    pub source: Rel,
+    pub(crate) source: Rel,
     /// The columns of `source`.
-    pub source_cols: Vec<ColId>,
+    pub(crate) source_cols: Vec<ColId>,
     /// Target column ids.
-    pub columns: Vec<u32>,
+    pub(crate) columns: Vec<u32>,
     /// The new row, all columns in descriptor order: what checks and RETURNING see, and `excluded`. With both `DO UPDATE` and RETURNING, one
     /// more column tells whether the row was updated.
-    pub new_row: Vec<ColId>,
+    pub(crate) new_row: Vec<ColId>,
     /// The row in the way, for ON CONFLICT.
-    pub existing: Vec<ColId>,
+    pub(crate) existing: Vec<ColId>,
     /// Checks over `new_row`.
-    pub checks: RowChecks,
+    pub(crate) checks: RowChecks,
     /// ON CONFLICT; expressions over `existing` and `new_row`.
-    pub conflict: Option<OnConflict>,
+    pub(crate) conflict: Option<OnConflict>,
     /// RETURNING over `new_row`.
-    pub returning: Option<Vec<(ColId, Expr)>>,
+    pub(crate) returning: Option<Vec<(ColId, Expr)>>,
 }
 
 /// UPDATE.
 #[derive(Clone, Debug)]
 pub struct UpdateRel {
     /// Target.
-    pub table: Arc<RelationDescriptor>,
+    pub(crate) table: Arc<RelationDescriptor>,
     /// Yields `target` and `others`.
-    pub source: Rel,
+    pub(crate) source: Rel,
     /// The target's columns before.
-    pub target: Vec<ColId>,
+    pub(crate) target: Vec<ColId>,
     /// Columns of FROM.
-    pub others: Vec<ColId>,
+    pub(crate) others: Vec<ColId>,
     /// Assignments over the source.
-    pub assignments: Vec<(u32, Expr)>,
+    pub(crate) assignments: Vec<(u32, Expr)>,
     /// The target's columns after.
-    pub new_row: Vec<ColId>,
+    pub(crate) new_row: Vec<ColId>,
     /// Checks over `new_row`.
-    pub checks: RowChecks,
+    pub(crate) checks: RowChecks,
     /// RETURNING over `new_row` and `others`.
-    pub returning: Option<Vec<(ColId, Expr)>>,
+    pub(crate) returning: Option<Vec<(ColId, Expr)>>,
 }
 
 /// DELETE.
 #[derive(Clone, Debug)]
 pub struct DeleteRel {
     /// Target.
-    pub table: Arc<RelationDescriptor>,
+    pub(crate) table: Arc<RelationDescriptor>,
     /// Yields `target` and `others`.
-    pub source: Rel,
+    pub(crate) source: Rel,
     /// The target's columns.
-    pub target: Vec<ColId>,
+    pub(crate) target: Vec<ColId>,
     /// Columns of USING.
-    pub others: Vec<ColId>,
+    pub(crate) others: Vec<ColId>,
     /// RETURNING over the source.
-    pub returning: Option<Vec<(ColId, Expr)>>,
+    pub(crate) returning: Option<Vec<(ColId, Expr)>>,
 }
 
 /// MERGE.
 #[derive(Clone, Debug)]
 pub struct MergeRel {
     /// Target.
-    pub table: Arc<RelationDescriptor>,
+    pub(crate) table: Arc<RelationDescriptor>,
     /// Yields `target` (NULL without a match) and `others`.
-    pub source: Rel,
+    pub(crate) source: Rel,
     /// The target's columns.
-    pub target: Vec<ColId>,
+    pub(crate) target: Vec<ColId>,
     /// Columns of the data source.
-    pub others: Vec<ColId>,
+    pub(crate) others: Vec<ColId>,
     /// WHEN clauses over the source.
-    pub clauses: Vec<MergeClause>,
+    pub(crate) clauses: Vec<MergeClause>,
     /// A new row's columns. With RETURNING, three more describe the action.
-    pub new_row: Vec<ColId>,
+    pub(crate) new_row: Vec<ColId>,
     /// Checks over `new_row`.
-    pub checks: RowChecks,
+    pub(crate) checks: RowChecks,
 }
 
 /// A logical node.
@@ -251,7 +251,7 @@ pub struct Subquery {
 
 impl Subquery {
     /// An expression that stands for this subquery, which has this index in the table.
-    pub fn reference(&self, index: usize, kind: SubqueryKind, ty: DataType) -> Expr {
+    pub(crate) fn reference(&self, index: usize, kind: SubqueryKind, ty: DataType) -> Expr {
         let mut expr = subquery_expr(index, kind, !self.free.is_empty(), ty);
         if let Expr::Subquery { plan, volatile, .. } = &mut expr {
             Arc::make_mut(plan).cost = super::size::of_tree(&self.rel) as f64;
@@ -276,7 +276,7 @@ pub(crate) fn subquery_ref(plan: &Plan) -> usize {
 }
 
 /// Calls `f` on each direct child expression.
-pub fn children<'a>(expr: &'a Expr, f: &mut dyn FnMut(&'a Expr)) {
+pub(crate) fn children<'a>(expr: &'a Expr, f: &mut dyn FnMut(&'a Expr)) {
     match expr {
         Expr::Const { .. } | Expr::Column { .. } | Expr::Outer { .. } | Expr::Param { .. } | Expr::Bound { .. } => {}
         Expr::Call { args, .. } | Expr::ExecutorCall { args, .. } | Expr::Coalesce { args, .. } | Expr::MinMax { args, .. } => {
@@ -372,7 +372,7 @@ pub fn children_mut(expr: &mut Expr, f: &mut dyn FnMut(&mut Expr)) {
 }
 
 /// Adds every column an expression uses, those that its subqueries take from outside included.
-pub fn columns_of(expr: &Expr, subqueries: &[Subquery], out: &mut ColSet) {
+pub(crate) fn columns_of(expr: &Expr, subqueries: &[Subquery], out: &mut ColSet) {
     match expr {
         Expr::Column { ordinal, .. } => {
             out.insert(*ordinal);
@@ -388,7 +388,7 @@ pub fn columns_of(expr: &Expr, subqueries: &[Subquery], out: &mut ColSet) {
 }
 
 /// The columns of one expression.
-pub fn columns(expr: &Expr, subqueries: &[Subquery]) -> ColSet {
+pub(crate) fn columns(expr: &Expr, subqueries: &[Subquery]) -> ColSet {
     let mut out = ColSet::default();
     columns_of(expr, subqueries, &mut out);
     out
@@ -405,7 +405,7 @@ pub fn any(expr: &Expr, f: &dyn Fn(&Expr) -> bool) -> bool {
 }
 
 /// Whether this node itself is a call of a volatile function.
-pub fn is_volatile_call(expr: &Expr) -> bool {
+pub(crate) fn is_volatile_call(expr: &Expr) -> bool {
     match expr {
         Expr::Call { function, .. } | Expr::ExecutorCall { function, .. } => {
             function.0.volatility == crate::functions::Volatility::Volatile
@@ -443,7 +443,7 @@ pub fn substitute(expr: &mut Expr, f: &dyn Fn(ColId) -> Option<Expr>) {
 
 /// Splits conjunctions. What every branch of an OR asks for is a condition of its own: `(a AND x) OR (a AND y)` is `a AND (x OR y)`, in three-valued
 /// logic too, and `a` may be what joins two tables.
-pub fn conjuncts(expr: Expr, out: &mut Vec<Expr>) {
+pub(crate) fn conjuncts(expr: Expr, out: &mut Vec<Expr>) {
     match expr {
         Expr::And(args) => args.into_iter().for_each(|a| conjuncts(a, out)),
         Expr::Or(branches) if branches.len() > 1 && branches.iter().any(|b| matches!(b, Expr::And(_))) => factor(branches, out),
@@ -496,12 +496,12 @@ pub fn conjunction(mut preds: Vec<Expr>) -> Option<Expr> {
 impl Rel {
     /// Keeps the conditions around from being looked at before those inside, unless they give nothing away (`optimize::barrier`): for rows that not everybody may
     /// see. It is a LIMIT that limits nothing.
-    pub fn guarded(self) -> Rel {
+    pub(crate) fn guarded(self) -> Rel {
         Rel::Limit { input: Box::new(self), limit: None, offset: None, with_ties: None }
     }
 
     /// The columns it yields. The order means nothing but for reading.
-    pub fn outputs(&self) -> Vec<ColId> {
+    pub(crate) fn outputs(&self) -> Vec<ColId> {
         match self {
             Rel::OneRow => Vec::new(),
             Rel::Empty { cols }
@@ -536,7 +536,7 @@ impl Rel {
     }
 
     /// Calls `f` on each child node.
-    pub fn inputs<'a>(&'a self, f: &mut dyn FnMut(&'a Rel)) {
+    pub(crate) fn inputs<'a>(&'a self, f: &mut dyn FnMut(&'a Rel)) {
         match self {
             Rel::OneRow | Rel::Empty { .. } | Rel::Values { .. } | Rel::Table(_) | Rel::System { .. } | Rel::Function { .. } => {}
             Rel::CteScan { .. } | Rel::WorkTable { .. } => {}
@@ -600,7 +600,7 @@ impl Rel {
     }
 
     /// Calls `f` on each expression of this node (not of its children).
-    pub fn exprs<'a>(&'a self, f: &mut dyn FnMut(&'a Expr)) {
+    pub(crate) fn exprs<'a>(&'a self, f: &mut dyn FnMut(&'a Expr)) {
         match self {
             Rel::OneRow | Rel::Empty { .. } | Rel::Distinct { .. } | Rel::SetOp { .. } | Rel::With { .. } | Rel::CteScan { .. } => {}
             Rel::Recursive { .. } | Rel::WorkTable { .. } | Rel::Lock { .. } => {}
@@ -657,7 +657,7 @@ impl Rel {
     }
 
     /// Whether the tree calls a volatile function, in its subqueries and CTEs too.
-    pub fn calls_volatile(&self) -> bool {
+    pub(crate) fn calls_volatile(&self) -> bool {
         let mut found = self.has_volatile_set();
         self.exprs(&mut |e| found = found || has_effects(e));
         self.inputs(&mut |input| found = found || input.calls_volatile());
@@ -665,7 +665,7 @@ impl Rel {
     }
 
     /// Whether this node takes its rows from a volatile function.
-    pub fn has_volatile_set(&self) -> bool {
+    pub(crate) fn has_volatile_set(&self) -> bool {
         let is_volatile = |function: &FunctionRef| function.0.volatility == crate::functions::Volatility::Volatile;
         match self {
             Rel::Function { function, .. } => is_volatile(function),
@@ -696,7 +696,7 @@ impl Rel {
     }
 
     /// Columns it uses but does not produce: references to enclosing queries. Sorted.
-    pub fn free(&self, subqueries: &[Subquery]) -> Vec<ColId> {
+    pub(crate) fn free(&self, subqueries: &[Subquery]) -> Vec<ColId> {
         let (mut used, mut defined) = (ColSet::default(), ColSet::default());
         self.used(subqueries, &mut used);
         if used.is_empty() {

@@ -10,7 +10,7 @@ use crate::types::{DataType, Datum, NO_TYPMOD};
 
 /// Where the modifiers of columns and subqueries are found.
 #[derive(Clone, Copy)]
-pub struct Modifiers<'a> {
+pub(crate) struct Modifiers<'a> {
     /// Columns by number.
     pub cols: &'a [ColInfo],
     /// Subqueries of expressions.

@@ -723,7 +723,7 @@ impl MergeClause {
     }
 
     /// Its expressions.
-    pub fn exprs(&self) -> impl Iterator<Item = &Expr> {
+    pub(crate) fn exprs(&self) -> impl Iterator<Item = &Expr> {
         let values = match &self.action {
             MergeAction::Update(values) | MergeAction::Insert(values) => &values[..],
             MergeAction::Nothing | MergeAction::Delete | MergeAction::Returning(_) => &[],

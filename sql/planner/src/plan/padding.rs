@@ -14,7 +14,7 @@ use crate::error::{Result, SqlError};
 use crate::types::{DataType, NO_TYPMOD};
 
 /// Rewrites the operators of a bound statement that have such keys.
-pub fn resolve(rel: &mut Rel, finished: &mut Finished) -> Result<()> {
+pub(crate) fn resolve(rel: &mut Rel, finished: &mut Finished) -> Result<()> {
     if !finished.cols.iter().any(|col| col.ty.base_with(col.typmod) == (DataType::BPCHAR, NO_TYPMOD)) {
         return Ok(());
     }

@@ -34,7 +34,7 @@ static DEFINITIONS: [FunctionDef; 6] = [
 ];
 
 /// The definition that stands for such routines.
-pub fn function(volatility: Volatility, returns_set: bool) -> FunctionRef {
+pub(crate) fn function(volatility: Volatility, returns_set: bool) -> FunctionRef {
     let at = match volatility {
         Volatility::Immutable => 0,
         Volatility::Stable => 1,

@@ -57,7 +57,7 @@ pub(crate) fn can_inline(expr: &Expr, definitions: &[(ColId, Expr)], copies_max:
 }
 
 /// Replaces the columns of `expr` by their definitions if [`can_inline`] allows it. Returns whether it did.
-pub fn inline(expr: &mut Expr, definitions: &[(ColId, Expr)], copies_max: usize) -> bool {
+pub(crate) fn inline(expr: &mut Expr, definitions: &[(ColId, Expr)], copies_max: usize) -> bool {
     let allowed = can_inline(expr, definitions, copies_max);
     if allowed {
         substitute(expr, &|column| definitions.iter().find(|d| d.0 == column).map(|d| d.1.clone()));

@@ -18,9 +18,9 @@ pub const FRESH_VALUES: [&str; 3] = ["gen_random_uuid", "unique_rowid", "uuid_ge
 #[derive(Clone, Debug, Default)]
 pub struct TripEstimate {
     /// Their number, if the rows that the statement looks up by key are in the gateway's region.
-    pub trips: u32,
+    pub(crate) trips: u32,
     /// One line for each trip, and for each that rows in other regions would add.
-    pub reasons: Vec<String>,
+    pub(crate) reasons: Vec<String>,
 }
 
 /// Whether a plan is an UPDATE or DELETE whose locks protect nothing but the rows that it writes.

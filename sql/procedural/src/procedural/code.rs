@@ -18,7 +18,7 @@ pub struct Code {
     /// Steps; the first begins.
     pub steps: Vec<Step>,
     /// Where each step stands in the text.
-    pub places: Vec<Place>,
+    pub(crate) places: Vec<Place>,
     /// Variables by number.
     pub variables: Vec<Variable>,
     /// Their names.
@@ -56,7 +56,7 @@ pub mod slot {
 
 /// Where a step stands, as errors tell it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Place {
+pub(crate) struct Place {
     /// Line of the text, from 1.
     pub line: u32,
     /// `at assignment`, `during statement block entry`, …
@@ -69,11 +69,11 @@ pub struct Variable {
     /// Name.
     pub name: Arc<str>,
     /// Type.
-    pub ty: VariableType,
+    pub(crate) ty: VariableType,
     /// CONSTANT.
-    pub constant: bool,
+    pub(crate) constant: bool,
     /// NOT NULL.
-    pub not_null: bool,
+    pub(crate) not_null: bool,
 }
 
 /// What a variable can hold.
@@ -141,9 +141,9 @@ pub enum Receiver {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IntoClause {
     /// What gets the row.
-    pub into: Receiver,
+    pub(crate) into: Receiver,
     /// STRICT.
-    pub strict: bool,
+    pub(crate) strict: bool,
 }
 
 /// Where the rows of a loop come from.
@@ -242,16 +242,16 @@ pub enum Step {
 #[derive(Debug, Default)]
 pub struct Handlers {
     /// SQLSTATE and SQLERRM.
-    pub state: usize,
+    pub(crate) state: usize,
     /// See `state`.
-    pub message: usize,
+    pub(crate) message: usize,
     /// What each catches, and where it begins.
-    pub list: Vec<(Vec<Condition>, usize)>,
+    pub(crate) list: Vec<(Vec<Condition>, usize)>,
 }
 
 /// How loud RAISE is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Level {
+pub(crate) enum Level {
     /// DEBUG
     Debug,
     /// LOG
@@ -270,20 +270,20 @@ pub enum Level {
 #[derive(Debug)]
 pub struct Raise {
     /// How loud.
-    pub level: Level,
+    pub(crate) level: Level,
     /// The condition by name or SQLSTATE.
-    pub condition: Option<String>,
+    pub(crate) condition: Option<String>,
     /// The format.
-    pub message: Option<String>,
+    pub(crate) message: Option<String>,
     /// What stands for each `%`.
-    pub parameters: Vec<SqlId>,
+    pub(crate) parameters: Vec<SqlId>,
     /// USING.
-    pub options: Vec<(RaiseOption, SqlId)>,
+    pub(crate) options: Vec<(RaiseOption, SqlId)>,
 }
 
 impl Raise {
     /// Whether it says nothing: the error that is being handled goes on.
-    pub fn is_bare(&self) -> bool {
+    pub(crate) fn is_bare(&self) -> bool {
         self.condition.is_none() && self.message.is_none() && self.options.is_empty()
     }
 }
@@ -365,7 +365,7 @@ impl Diagnostic {
     ///
     /// # Errors
     /// `42601`
-    pub fn check(self, stacked: bool) -> Result<()> {
+    pub(crate) fn check(self, stacked: bool) -> Result<()> {
         if self == Diagnostic::Context || (self == Diagnostic::RowCount) != stacked {
             return Ok(());
         }

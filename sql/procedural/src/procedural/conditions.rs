@@ -11,7 +11,7 @@ static NAMED: LazyLock<Vec<(SqlState, &str)>> = LazyLock::new(|| {
 
 /// What a handler catches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Condition {
+pub(crate) enum Condition {
     /// OTHERS: all but what is to end the statement, and failed assertions.
     Others,
     /// One error; with `000` at its end all of its class.
@@ -35,7 +35,7 @@ pub(crate) const ASSERT_FAILURE: SqlState = SqlState::of("P0004");
 ///
 /// # Errors
 /// `42704`
-pub fn conditions(name: &str) -> Result<Vec<Condition>> {
+pub(crate) fn conditions(name: &str) -> Result<Vec<Condition>> {
     if name == "others" {
         return Ok(vec![Condition::Others]);
     }
@@ -47,7 +47,7 @@ pub fn conditions(name: &str) -> Result<Vec<Condition>> {
 ///
 /// # Errors
 /// `42704`
-pub fn state(name: &str) -> Result<SqlState> {
+pub(crate) fn state(name: &str) -> Result<SqlState> {
     if let Some(state) = SqlState::parse(name) {
         return Ok(state);
     }

@@ -29,7 +29,7 @@ pub fn with_context(mut error: SqlError, line: &str) -> SqlError {
 }
 
 /// RAISE: an error, or something for the client.
-pub async fn raise(machine: &mut Machine, raise: &Raise, host: &mut impl Host) -> Result<()> {
+pub(crate) async fn raise(machine: &mut Machine, raise: &Raise, host: &mut impl Host) -> Result<()> {
     if raise.is_bare() {
         let Some(error) = machine.error.as_deref().cloned() else {
             return Err(SqlError::new(NO_HANDLER, "RAISE without parameters cannot be used outside an exception handler"));

@@ -68,7 +68,7 @@ impl Frame {
     }
 
     /// Forgets what a variable holds.
-    pub fn clear(&mut self, slot: usize) {
+    pub(crate) fn clear(&mut self, slot: usize) {
         self.bytes = self.bytes.saturating_sub(self.held[slot].size());
         self.held[slot] = empty(&self.code.variables[slot].ty);
     }
@@ -144,7 +144,7 @@ impl Frame {
     }
 
     /// The type and modifier that a value must have for this target. `None`: it is a record as a whole.
-    pub fn wanted(&self, target: &Target) -> Result<Option<(DataType, i32)>> {
+    pub(crate) fn wanted(&self, target: &Target) -> Result<Option<(DataType, i32)>> {
         let variable = &self.code.variables[target.slot];
         match (&self.held[target.slot], &target.field) {
             (Held::Value(typed), _) => Ok(Some((typed.ty, typed.typmod))),
@@ -167,7 +167,7 @@ impl Frame {
     }
 
     /// Puts a value of the wanted type where it belongs.
-    pub fn set(&mut self, target: &Target, value: Datum) -> Result<()> {
+    pub(crate) fn set(&mut self, target: &Target, value: Datum) -> Result<()> {
         if target.field.is_none() && value.is_null() {
             self.check_not_null(target.slot)?;
         }
@@ -248,7 +248,7 @@ impl Frame {
     }
 
     /// The composite type of a record, if it is declared with one.
-    pub fn row_type(&self, slot: usize) -> Option<DataType> {
+    pub(crate) fn row_type(&self, slot: usize) -> Option<DataType> {
         match &self.code.variables[slot].ty {
             VariableType::Row(_, ty) => *ty,
             _ => None,
@@ -265,7 +265,7 @@ impl Frame {
     }
 
     /// A record gets a row.
-    pub fn set_row(&mut self, slot: usize, fields: Arc<[Field]>, values: Vec<Datum>) -> Result<()> {
+    pub(crate) fn set_row(&mut self, slot: usize, fields: Arc<[Field]>, values: Vec<Datum>) -> Result<()> {
         if let Some(collations) = self.field_collations.get_mut(slot) {
             *collations = FieldCollations::OfTypes;
         }
@@ -293,7 +293,7 @@ impl Frame {
     }
 
     /// The row of a record.
-    pub fn row(&self, slot: usize) -> Option<(Arc<[Field]>, Vec<Datum>)> {
+    pub(crate) fn row(&self, slot: usize) -> Option<(Arc<[Field]>, Vec<Datum>)> {
         match &self.held[slot] {
             Held::Row(Some(fields), Some(values)) => Some((fields.clone(), values.clone())),
             _ => None,
@@ -302,7 +302,7 @@ impl Frame {
 }
 
 /// A row as one value. Attributes that the type has lost keep their places in it.
-pub fn whole(ty: Option<DataType>, values: &[Datum]) -> Datum {
+pub(crate) fn whole(ty: Option<DataType>, values: &[Datum]) -> Datum {
     whole_by_name(ty, &[], values)
 }
 

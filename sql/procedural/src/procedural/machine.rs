@@ -53,7 +53,7 @@ enum Flow {
 }
 
 /// A running block.
-pub struct Machine {
+pub(crate) struct Machine {
     pub(super) code: Arc<Code>,
     /// What errors call it.
     name: Arc<str>,

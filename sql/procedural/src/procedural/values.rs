@@ -12,7 +12,7 @@ use crate::types::own::attributes;
 use crate::types::{Array, DataType, Datum, NO_TYPMOD};
 
 /// `target := value`
-pub fn assign(frame: &mut Frame, target: &Target, value: Typed, host: &impl Host) -> Result<()> {
+pub(crate) fn assign(frame: &mut Frame, target: &Target, value: Typed, host: &impl Host) -> Result<()> {
     match frame.wanted(target)? {
         Some((ty, typmod)) => {
             let value = host.convert(value, ty, typmod)?;
@@ -137,7 +137,7 @@ fn check_width(frame: &mut Frame, wanted: usize, given: usize, host: &impl Host)
 }
 
 /// Whether the variable of a FOREACH is an array itself.
-pub fn is_array(frame: &Frame, into: &Receiver) -> bool {
+pub(crate) fn is_array(frame: &Frame, into: &Receiver) -> bool {
     match into {
         Receiver::Values(targets) if targets.len() == 1 => {
             matches!(frame.wanted(&targets[0]), Ok(Some((ty, _))) if ty.base().element().is_some())
@@ -147,7 +147,7 @@ pub fn is_array(frame: &Frame, into: &Receiver) -> bool {
 }
 
 /// What FOREACH goes through: the elements, or slices of so many dimensions, and their type.
-pub fn elements(array: Typed, slice: usize, into_array: bool) -> Result<(Vec<Datum>, DataType)> {
+pub(crate) fn elements(array: Typed, slice: usize, into_array: bool) -> Result<(Vec<Datum>, DataType)> {
     let wrong = |message: String| Err(SqlError::new(SqlState::DATATYPE_MISMATCH, message));
     if array.value.is_null() {
         return Err(SqlError::new(SqlState::NULL_VALUE_NOT_ALLOWED, "FOREACH expression must not be null"));

@@ -14,7 +14,7 @@ use crate::rights::{Grants, Privileges, Rights, settings};
 ///
 /// # Errors
 /// `3D000`, `28000`: there is no such one, or no login as it; `42501`, `55000`: the database is closed to it.
-pub fn admitted<'c>(catalog: &'c CatalogSnapshot, start: &SessionStart) -> Result<(&'c RoleDescriptor, &'c DatabaseDescriptor)> {
+pub(crate) fn admitted<'c>(catalog: &'c CatalogSnapshot, start: &SessionStart) -> Result<(&'c RoleDescriptor, &'c DatabaseDescriptor)> {
     let Some(database) = catalog.database_named(&start.database) else {
         return Err(SqlError::new(SqlState::INVALID_CATALOG_NAME, format!("database \"{}\" does not exist", start.database)));
     };

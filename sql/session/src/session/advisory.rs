@@ -21,7 +21,7 @@ use crate::types::Datum;
 
 /// A lock's name: database, form and number, as it is below.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Name {
+pub(crate) struct Name {
     database: Oid,
     /// The key is two integers, and not one bigint.
     pair: bool,
@@ -80,7 +80,7 @@ impl Held {
 
 /// A state to go back to.
 #[derive(Clone, Default)]
-pub struct Mark {
+pub(crate) struct Mark {
     held: BTreeMap<Name, Held>,
     transaction: usize,
 }
@@ -93,7 +93,7 @@ impl Mark {
 }
 
 /// The advisory locks of a session.
-pub struct Advisory {
+pub(crate) struct Advisory {
     locks: SessionLocks,
     held: BTreeMap<Name, Held>,
     /// The transaction's, in the order they were taken.

@@ -43,7 +43,7 @@ use crate::system_catalog::Lookup;
 use crate::types::{DataType, Datum, Io};
 
 /// Binds for DDL, under a session's settings.
-pub struct SessionAnalyzer {
+pub(crate) struct SessionAnalyzer {
     database: Oid,
     view: Arc<SessionView>,
     /// `now()`, for values that are computed once and kept.

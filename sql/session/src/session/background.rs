@@ -14,7 +14,7 @@ use crate::functions::{CatalogLookup, SessionView};
 use crate::value::neutral_session;
 
 /// Microseconds since 2000-01-01 UTC, as people have the time.
-pub fn now_micros(database: &Database) -> i64 {
+pub(crate) fn now_micros(database: &Database) -> i64 {
     clock_micros(database)
 }
 
@@ -24,7 +24,7 @@ pub(crate) fn randomness(database: &Database, purpose: &str) -> Rng {
 }
 
 /// PostgreSQL's default settings, the catalog for functions, and the binder for expressions that tables have.
-pub fn lent(
+pub(crate) fn lent(
     database: &Database,
     catalog: &Arc<CatalogSnapshot>,
     of: Oid,

@@ -24,7 +24,7 @@ use crate::rights::{Rights, policy};
 
 /// What a transaction knows of the shared catalog.
 #[derive(Default)]
-pub struct CatalogView {
+pub(crate) struct CatalogView {
     /// The shared catalog at the snapshot.
     shared: Option<Arc<CatalogSnapshot>>,
     /// The relations that its statements have read, ascending. Empty at READ COMMITTED.

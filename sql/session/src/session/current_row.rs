@@ -32,7 +32,7 @@ use crate::value;
 
 /// The keys of the row that a cursor stands on.
 #[derive(Clone, Debug, Default)]
-pub struct RowKey {
+pub(crate) struct RowKey {
     /// Columns of the cursor that its client sees; those of the keys follow them.
     pub visible: usize,
     /// The types of the columns that follow.

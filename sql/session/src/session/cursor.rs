@@ -54,7 +54,7 @@ impl Seen {
 }
 
 /// What a cursor remembers beyond a portal.
-pub struct CursorState {
+pub(crate) struct CursorState {
     hold: bool,
     /// The transaction that declared it has committed.
     settled: bool,

@@ -34,7 +34,7 @@ const UNKNOWN_RANGE_CLASS: i8 = 2;
 
 /// A statement's plans for values of other orders of magnitude.
 #[derive(Debug, Default)]
-pub struct CustomPlans {
+pub(crate) struct CustomPlans {
     watched: OnceLock<(Box<[Watched]>, Box<[OfPage]>)>,
     others: Mutex<Vec<(Vec<i8>, Arc<Planned>)>>,
 }

@@ -87,7 +87,7 @@ impl CauseCounters {
 
 impl SqlCounters {
     /// Something is run again inside the server because of this.
-    pub fn retried(&self, error: &SqlError) {
+    pub(crate) fn retried(&self, error: &SqlError) {
         Self::add(&self.retries);
         self.retries_by_cause.add(error);
     }
@@ -105,7 +105,7 @@ impl SqlCounters {
     }
 
     /// Adds one.
-    pub fn add(counter: &AtomicU64) {
+    pub(crate) fn add(counter: &AtomicU64) {
         counter.fetch_add(1, Ordering::Relaxed);
     }
 }
@@ -120,35 +120,35 @@ pub struct SessionEntry {
     /// Client address.
     pub client: String,
     /// `application_name`.
-    pub application: String,
+    pub(crate) application: String,
     /// The present or last statement.
-    pub query: Arc<str>,
+    pub(crate) query: Arc<str>,
     /// `track_activities`: whether others may see what it does.
-    pub is_tracked: bool,
+    pub(crate) is_tracked: bool,
     /// Whether it runs.
-    pub active: bool,
+    pub(crate) active: bool,
     /// Whether its transaction has failed.
-    pub failed: bool,
+    pub(crate) failed: bool,
     /// When that last changed.
-    pub changed: Instant,
+    pub(crate) changed: Instant,
     /// Kind and name of what the statement waits for, if it says so itself.
-    pub wait: Option<(&'static str, &'static str)>,
+    pub(crate) wait: Option<(&'static str, &'static str)>,
     /// When its open transaction began, microseconds since 2000-01-01 UTC.
-    pub transaction_started: Option<i64>,
+    pub(crate) transaction_started: Option<i64>,
     /// When it began, microseconds since 2000-01-01 UTC.
-    pub started: i64,
+    pub(crate) started: i64,
     /// When its last statement began, 0 if there was none.
-    pub statement_started: i64,
+    pub(crate) statement_started: i64,
     /// Its named prepared statements.
-    pub prepared: BTreeMap<String, PreparedStatement>,
+    pub(crate) prepared: BTreeMap<String, PreparedStatement>,
     /// Its cursors.
-    pub cursors: BTreeMap<String, Cursor>,
+    pub(crate) cursors: BTreeMap<String, Cursor>,
     /// Cancels the present statement.
-    pub cancel: CancelToken,
+    pub(crate) cancel: CancelToken,
 }
 
 /// Sessions by process id.
-pub type SessionTable = BTreeMap<i32, SessionEntry>;
+pub(crate) type SessionTable = BTreeMap<i32, SessionEntry>;
 
 /// What the system catalog shows of a session beside its [`SessionEntry`].
 #[derive(Debug)]

@@ -16,7 +16,7 @@ use crate::front::{AlterAction, ColumnChange, Ddl};
 
 /// How the steps of one schema change lock.
 #[derive(Clone, Copy, Debug)]
-pub struct DdlLocking {
+pub(crate) struct DdlLocking {
     /// The mode for the tables that it changes; `None`: their writers are not concerned.
     pub tables: Option<LockMode>,
     /// The table of an ALTER TABLE. It is locked also if the statement finds nothing to change.

@@ -22,11 +22,11 @@ use crate::system_catalog::Lookup;
 use crate::types::own::Seen;
 
 /// Microseconds between the Unix epoch and PostgreSQL's (2000-01-01).
-pub const POSTGRES_EPOCH_MICROS: i64 = 946_684_800_000_000;
+pub(crate) const POSTGRES_EPOCH_MICROS: i64 = 946_684_800_000_000;
 
 /// A catalog as statements of one session see it.
 #[derive(Clone)]
-pub struct Names {
+pub(crate) struct Names {
     /// The version of the catalog.
     pub version: u64,
     /// The version of the newer catalog that answers questions about privileges.
@@ -38,7 +38,7 @@ pub struct Names {
 }
 
 /// The lent things.
-pub struct Environment {
+pub(crate) struct Environment {
     /// Settings.
     pub settings: Settings,
     /// The same, as functions and value input see them; made anew when a setting changes.

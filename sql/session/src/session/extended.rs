@@ -31,7 +31,7 @@ const MAX_NAMED: usize = 100_000;
 pub const RESULT_TYPE_CHANGED: &str = "cached plan must not change result type";
 
 /// A prepared statement.
-pub struct Statement {
+pub(crate) struct Statement {
     /// `None`: the empty query.
     pub parsed: Option<Parsed>,
     /// Types that the client declared.
@@ -91,7 +91,7 @@ impl Statement {
 }
 
 /// A portal: a statement bound to its parameters, perhaps part-way through its rows. Cursors are portals too.
-pub struct Portal {
+pub(crate) struct Portal {
     /// The statement; `None`: the empty query.
     pub(super) parsed: Option<Arc<Statement>>,
     pub(super) planned: Option<Arc<Planned>>,

@@ -31,7 +31,7 @@ use crate::system_catalog::report::{Report, Topic};
 use crate::types::Datum;
 
 /// The gateway's side of the system catalog.
-pub struct Extras {
+pub(crate) struct Extras {
     /// The store, for sequences' states.
     pub kv: Arc<Kv>,
     /// The sessions.

@@ -29,7 +29,7 @@ use crate::functions::{FunctionDef, SessionView, UuidV7Sequence};
 use crate::types::{DataType, Datum};
 
 /// What such functions are lent for one batch.
-pub struct SessionFunctions {
+pub(crate) struct SessionFunctions {
     db: Arc<Database>,
     cancel: CancelToken,
     pid: i32,

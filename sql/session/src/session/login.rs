@@ -23,7 +23,7 @@ pub struct Login {
 
 impl Login {
     /// Whether it may see data, statements and keys of everybody on the pages for operators.
-    pub fn may_monitor(&self) -> bool {
+    pub(crate) fn may_monitor(&self) -> bool {
         self.superuser || self.roles.contains(MONITOR)
     }
 }

@@ -54,7 +54,7 @@ impl fmt::Debug for Secret {
 
 /// What a session is told.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Signal {
+pub(crate) enum Signal {
     /// Give up the present statement.
     Cancel,
     /// End.
@@ -63,7 +63,7 @@ pub enum Signal {
 
 /// What became of a signal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Signalled {
+pub(crate) enum Signalled {
     /// The session has it.
     Done,
     /// There is no such session.
@@ -143,7 +143,7 @@ pub trait OtherNodes: Send + Sync + fmt::Debug {
 
 /// The sessions of this node, and the way to those of others.
 #[derive(Debug)]
-pub struct Roster {
+pub(crate) struct Roster {
     pub(super) kv: Arc<Kv>,
     /// Those of this node.
     pub(super) sessions: Arc<Mutex<SessionTable>>,

@@ -37,7 +37,7 @@ const SEEN: usize = 4096;
 
 /// What a plan is found by.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct PlanKey {
+pub(crate) struct PlanKey {
     /// Statement text.
     pub text: Arc<str>,
     /// Parameter types that the client declared.
@@ -57,7 +57,7 @@ impl PlanKey {
 
 /// A statement ready to run.
 #[derive(Debug)]
-pub struct Planned {
+pub(crate) struct Planned {
     /// The plan.
     pub prepared: Prepared,
     /// Whether it may begin on a thread that others need.
@@ -154,7 +154,7 @@ fn relations_in_use(prepared: &Prepared) -> Arc<[Oid]> {
 
 /// The cache.
 #[derive(Debug, Default)]
-pub struct PlanCache {
+pub(crate) struct PlanCache {
     entries: Mutex<IndexMap<PlanKey, Arc<Planned>, rustc_hash::FxBuildHasher>>,
     /// Which texts need no parsing.
     pub templates: Templates,
@@ -203,7 +203,7 @@ impl PlanCache {
 
 /// What is known of texts that differ only in their literals.
 #[derive(Debug)]
-pub struct Templates {
+pub(crate) struct Templates {
     /// What was found out: [`Found::Plan`] and [`Found::Never`].
     known: Mutex<IndexMap<TemplateKey, Found, rustc_hash::FxBuildHasher>>,
     /// Hashes of templates that came once, each in its place.
@@ -212,7 +212,7 @@ pub struct Templates {
 
 /// What is known of a template.
 #[derive(Clone, Debug)]
-pub enum Found {
+pub(crate) enum Found {
     /// It has not come before, as far as anybody remembers.
     New,
     /// It has, and nobody has found out more.
@@ -225,7 +225,7 @@ pub enum Found {
 
 /// A planned statement with parameters where a template has literals.
 #[derive(Debug)]
-pub struct TemplatePlan {
+pub(crate) struct TemplatePlan {
     /// Its plan for values like most.
     pub planned: Arc<Planned>,
     /// The statement, for others.

@@ -19,7 +19,7 @@ use crate::types::own;
 
 /// What a portal saw at Bind.
 #[derive(Clone, Copy, Debug)]
-pub struct PortalSnapshot {
+pub(crate) struct PortalSnapshot {
     pub(super) view: View,
     /// The statements that its transaction had run by then.
     pub(super) statements: u64,

@@ -55,7 +55,7 @@ pub(super) fn condensed(text: &str, bytes: usize) -> String {
 }
 
 /// A statement without its passwords.
-pub fn redacted(text: &str) -> Cow<'_, str> {
+pub(crate) fn redacted(text: &str) -> Cow<'_, str> {
     let text = without_named_passwords(text);
     let passwords = url_passwords(&text);
     if passwords.is_empty() {
@@ -95,7 +95,7 @@ fn without_named_passwords(text: &str) -> Cow<'_, str> {
 }
 
 /// An error about `text` without the passwords that it quotes.
-pub fn error(mut error: SqlError, text: &str) -> SqlError {
+pub(crate) fn error(mut error: SqlError, text: &str) -> SqlError {
     let text = cut(text, ERROR_TEXT_MAX);
     let mut secrets = if has_word_password(text) { read(text, 0, false).secrets } else { Vec::new() };
     // With its delimiters, so that a short one is found too.

@@ -52,7 +52,7 @@ pub enum Commit {
 }
 
 /// What a run statement left behind.
-pub enum Ran {
+pub(crate) enum Ran {
     /// It is done; rows affected or returned.
     Complete(u64),
     /// It has more rows; the execution goes on later.
@@ -62,7 +62,7 @@ pub enum Ran {
 }
 
 /// An execution with what belongs to it.
-pub struct Running {
+pub(crate) struct Running {
     pub(super) execution: Execution,
     /// Rows pulled but not asked for yet.
     rest: Option<RowBatch>,

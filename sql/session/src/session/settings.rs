@@ -392,7 +392,7 @@ pub const SETTINGS: &[Setting] = &[
 ];
 
 /// The definition of a setting by any-case name.
-pub fn definition(name: &str) -> Option<&'static Setting> {
+pub(crate) fn definition(name: &str) -> Option<&'static Setting> {
     static BY_NAME: LazyLock<FxHashMap<Vec<u8>, &'static Setting>> =
         LazyLock::new(|| listed().iter().map(|setting| (setting.name.to_ascii_lowercase().into_bytes(), *setting)).collect());
     let mut lower = smallvec::SmallVec::<[u8; 64]>::from_slice(name.as_bytes());
@@ -401,7 +401,7 @@ pub fn definition(name: &str) -> Option<&'static Setting> {
 }
 
 /// All settings with a definition, in the order in which they are listed: that of their names, whatever their case.
-pub fn listed() -> &'static [&'static Setting] {
+pub(crate) fn listed() -> &'static [&'static Setting] {
     static LISTED: LazyLock<Vec<&'static Setting>> = LazyLock::new(|| {
         let mut all: Vec<_> = SETTINGS.iter().chain(PRESETS).chain(REPORTING).chain(ADVICE).collect();
         all.sort_by_key(|setting| setting.name.to_ascii_lowercase());
@@ -412,7 +412,7 @@ pub fn listed() -> &'static [&'static Setting] {
 
 /// A session's settings, with what SET LOCAL and rollback need. Every transaction keeps a copy of them to go back to, so copies share the values.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Settings {
+pub(crate) struct Settings {
     /// Values that differ from the defaults, by the definition's name; custom ones (`a.b`) under their own.
     values: Arc<BTreeMap<String, String>>,
     /// Session defaults from start-up parameters: what RESET goes back to.
@@ -430,7 +430,7 @@ static REVISIONS: AtomicU64 = AtomicU64::new(1);
 
 /// The settings that every statement looks at, parsed once when they change.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Ready {
+pub(crate) struct Ready {
     /// `statement_timeout`; `None`: off.
     pub statement_timeout: Option<Duration>,
     /// `lock_timeout`; `None`: off.

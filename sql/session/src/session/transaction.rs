@@ -35,7 +35,7 @@ use crate::front;
 pub(crate) const GUARD: &str = "\0";
 
 /// An open transaction.
-pub struct OpenTransaction {
+pub(crate) struct OpenTransaction {
     /// The KV transaction.
     pub kv: Box<Txn>,
     /// Began with BEGIN.
@@ -104,7 +104,7 @@ pub(super) struct NamedSavepoint {
 
 /// What BEGIN may say, resolved.
 #[derive(Clone, Debug, Default)]
-pub struct BeginOptions {
+pub(crate) struct BeginOptions {
     /// ISOLATION LEVEL, by its name.
     pub level: Option<&'static str>,
     /// READ ONLY

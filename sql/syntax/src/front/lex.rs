@@ -17,7 +17,7 @@ fn operand(token: &TokenWithSpan) -> bool {
 }
 
 /// How deeply the statement nests: parentheses, brackets, CASE, and runs of prefix operators.
-pub fn depth(tokens: &[TokenWithSpan]) -> usize {
+pub(crate) fn depth(tokens: &[TokenWithSpan]) -> usize {
     let (mut depth, mut max, mut run) = (0usize, 0usize, 0usize);
     // A chain of casts is parsed in a loop, but in time that grows with the square of its length.
     let mut casts = 0usize;
@@ -50,12 +50,12 @@ pub fn depth(tokens: &[TokenWithSpan]) -> usize {
 }
 
 /// How deep a tree the statement may become, chains of operators included: what dropping and walking it takes.
-pub fn weight(tokens: &[TokenWithSpan]) -> usize {
+pub(crate) fn weight(tokens: &[TokenWithSpan]) -> usize {
     depth(tokens) + tokens.len() / 64
 }
 
 /// The highest `$n` used.
-pub fn parameters(tokens: &[TokenWithSpan]) -> usize {
+pub(crate) fn parameters(tokens: &[TokenWithSpan]) -> usize {
     tokens
         .iter()
         .filter_map(|t| match &t.token {

@@ -141,7 +141,7 @@ impl Parser<'_> {
     }
 
     /// `ORDER BY …`, whose first word has been seen.
-    pub fn order_by(&mut self) -> Result<Vec<OrderByExpr>> {
+    pub(crate) fn order_by(&mut self) -> Result<Vec<OrderByExpr>> {
         self.expect(&["order", "by"])?;
         self.list(Self::sort_key)
     }

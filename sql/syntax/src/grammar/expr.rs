@@ -18,22 +18,22 @@ use crate::error::Result;
 
 /// How tightly operators bind.
 pub(super) mod binding {
-    pub const OR: u8 = 1;
-    pub const AND: u8 = 2;
-    pub const NOT: u8 = 3;
-    pub const IS: u8 = 4;
-    pub const COMPARISON: u8 = 5;
+    pub(crate) const OR: u8 = 1;
+    pub(crate) const AND: u8 = 2;
+    pub(crate) const NOT: u8 = 3;
+    pub(crate) const IS: u8 = 4;
+    pub(crate) const COMPARISON: u8 = 5;
     /// LIKE, IN, BETWEEN, SIMILAR TO
-    pub const LIKE: u8 = 6;
+    pub(crate) const LIKE: u8 = 6;
     /// Every operator that is not named here
-    pub const OPERATOR: u8 = 7;
+    pub(crate) const OPERATOR: u8 = 7;
     pub(crate) const SUM: u8 = 8;
     pub(crate) const PRODUCT: u8 = 9;
-    pub const POWER: u8 = 10;
+    pub(crate) const POWER: u8 = 10;
     pub(crate) const TIME_ZONE: u8 = 11;
-    pub const COLLATE: u8 = 12;
+    pub(crate) const COLLATE: u8 = 12;
     pub(crate) const SIGN: u8 = 13;
-    pub const CAST: u8 = 14;
+    pub(crate) const CAST: u8 = 14;
 }
 
 /// Which expressions are allowed.
@@ -68,7 +68,7 @@ enum Infix {
 const CASTS_MAX: usize = 8 * super::MAX_DEPTH;
 
 impl Parser<'_> {
-    pub fn expr(&mut self) -> Result<Expr> {
+    pub(crate) fn expr(&mut self) -> Result<Expr> {
         self.climb(0, Form::Full)
     }
 

@@ -68,7 +68,7 @@ pub fn too_deep() -> SqlError {
 
 impl Parser<'_> {
     /// SELECT, VALUES, TABLE, INSERT, UPDATE, DELETE or MERGE, with or without WITH.
-    pub fn statement(&mut self) -> Result<Statement> {
+    pub(crate) fn statement(&mut self) -> Result<Statement> {
         let with = if self.word() == "with" { Some(self.with()?) } else { None };
         match (self.word(), with) {
             ("insert", None) => Ok(Statement::Insert(self.insert()?)),

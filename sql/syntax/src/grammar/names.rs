@@ -36,12 +36,12 @@ impl Parser<'_> {
     }
 
     /// The name of a column, table, alias, …
-    pub fn name(&mut self) -> Result<Ident> {
+    pub(crate) fn name(&mut self) -> Result<Ident> {
         if self.is_name_at(0) { self.take_ident() } else { self.error() }
     }
 
     /// Any word at all: after AS, and after a dot.
-    pub fn label(&mut self) -> Result<Ident> {
+    pub(crate) fn label(&mut self) -> Result<Ident> {
         self.take_ident()
     }
 
@@ -56,7 +56,7 @@ impl Parser<'_> {
     }
 
     /// `a`, `s.a`, `d.s.a`
-    pub fn qualified_name(&mut self) -> Result<ObjectName> {
+    pub(crate) fn qualified_name(&mut self) -> Result<ObjectName> {
         let mut parts = vec![ObjectNamePart::Identifier(self.name()?)];
         while self.accept_token(&Token::Period) {
             parts.push(ObjectNamePart::Identifier(self.label()?));
@@ -65,7 +65,7 @@ impl Parser<'_> {
     }
 
     /// `+`, or within `OPERATOR( … )` also `schema.+`: the parts of its name.
-    pub fn operator_name(&mut self) -> Result<Vec<String>> {
+    pub(crate) fn operator_name(&mut self) -> Result<Vec<String>> {
         let mut parts = Vec::new();
         while matches!(self.peek_at(1), Some(Token::Period)) {
             parts.push(self.name()?.value);
@@ -82,7 +82,7 @@ impl Parser<'_> {
     }
 
     /// `OPERATOR(schema.+)`, whose first word has been seen.
-    pub fn qualified_operator(&mut self) -> Result<Vec<String>> {
+    pub(crate) fn qualified_operator(&mut self) -> Result<Vec<String>> {
         self.expect(&["operator"])?;
         self.expect_token(&Token::LParen)?;
         let parts = self.operator_name()?;

@@ -31,40 +31,40 @@ impl<'a> Parser<'a> {
     pub fn peek(&self) -> Option<&'a Token> {
         self.peek_at(0)
     }
-    pub fn peek_at(&self, n: usize) -> Option<&'a Token> {
+    pub(crate) fn peek_at(&self, n: usize) -> Option<&'a Token> {
         self.tokens.get(self.at + n).map(|t| &t.token)
     }
-    pub fn is(&self, token: &Token) -> bool {
+    pub(crate) fn is(&self, token: &Token) -> bool {
         self.peek() == Some(token)
     }
     /// The unquoted word `n` tokens ahead; "" if there is none.
-    pub fn word_at(&self, n: usize) -> &'a str {
+    pub(crate) fn word_at(&self, n: usize) -> &'a str {
         match self.peek_at(n) {
             Some(Token::Word(w)) if w.quote_style.is_none() => &w.value,
             _ => "",
         }
     }
-    pub fn word(&self) -> &'a str {
+    pub(crate) fn word(&self) -> &'a str {
         self.word_at(0)
     }
     /// Whether these words come next.
-    pub fn sees(&self, words: &[&str]) -> bool {
+    pub(crate) fn sees(&self, words: &[&str]) -> bool {
         words.iter().enumerate().all(|(n, w)| self.word_at(n) == *w)
     }
     /// Takes these words if they come next.
-    pub fn accept(&mut self, words: &[&str]) -> bool {
+    pub(crate) fn accept(&mut self, words: &[&str]) -> bool {
         let seen = self.sees(words);
         if seen {
             self.at += words.len();
         }
         seen
     }
-    pub fn accept_token(&mut self, token: &Token) -> bool {
+    pub(crate) fn accept_token(&mut self, token: &Token) -> bool {
         let seen = self.is(token);
         self.at += usize::from(seen);
         seen
     }
-    pub fn expect(&mut self, words: &[&str]) -> Result<()> {
+    pub(crate) fn expect(&mut self, words: &[&str]) -> Result<()> {
         for word in words {
             if !self.accept(&[word]) {
                 return self.error();
@@ -72,11 +72,11 @@ impl<'a> Parser<'a> {
         }
         Ok(())
     }
-    pub fn expect_token(&mut self, token: &Token) -> Result<()> {
+    pub(crate) fn expect_token(&mut self, token: &Token) -> Result<()> {
         if self.accept_token(token) { Ok(()) } else { self.error() }
     }
     /// Takes one of the words, each with its meaning.
-    pub fn one_of<T: Copy>(&mut self, words: &[(&str, T)]) -> Result<T> {
+    pub(crate) fn one_of<T: Copy>(&mut self, words: &[(&str, T)]) -> Result<T> {
         match words.iter().find(|(w, _)| self.word() == *w) {
             Some((_, meaning)) => {
                 self.at += 1;
@@ -87,15 +87,15 @@ impl<'a> Parser<'a> {
     }
 
     /// The span of the next token; empty at the end.
-    pub fn span(&self) -> Span {
+    pub(crate) fn span(&self) -> Span {
         self.tokens.get(self.at).map_or_else(Span::empty, |t| t.span)
     }
     /// The span of the token taken last.
-    pub fn last_span(&self) -> Span {
+    pub(crate) fn last_span(&self) -> Span {
         self.at.checked_sub(1).and_then(|n| self.tokens.get(n)).map_or_else(Span::empty, |t| t.span)
     }
     /// The next token as trees keep it: its place is what counts.
-    pub fn attached(&self) -> AttachedToken {
+    pub(crate) fn attached(&self) -> AttachedToken {
         AttachedToken(TokenWithSpan { token: Token::EOF, span: self.span() })
     }
 
@@ -109,19 +109,19 @@ impl<'a> Parser<'a> {
         Err(self.source.syntax_error(self.tokens.get(self.at)))
     }
     /// A syntax error with words of its own.
-    pub fn fail<T>(&self, span: Span, message: &str) -> Result<T> {
+    pub(crate) fn fail<T>(&self, span: Span, message: &str) -> Result<T> {
         Err(self.source.at(SqlError::new(SqlState::SYNTAX_ERROR, message), span))
     }
-    pub fn unsupported<T>(&self, span: Span, feature: &str) -> Result<T> {
+    pub(crate) fn unsupported<T>(&self, span: Span, feature: &str) -> Result<T> {
         Err(self.source.at(SqlError::unsupported(feature), span))
     }
 
     /// Parses what is nested in the present construct.
-    pub fn nested<T>(&mut self, parse: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+    pub(crate) fn nested<T>(&mut self, parse: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         self.deeper(2, parse)
     }
     /// Parses the operand of a prefix operator.
-    pub fn prefixed<T>(&mut self, parse: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+    pub(crate) fn prefixed<T>(&mut self, parse: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         self.deeper(1, parse)
     }
     fn deeper<T>(&mut self, by: usize, parse: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
@@ -135,7 +135,7 @@ impl<'a> Parser<'a> {
     }
 
     /// `item, item, …`
-    pub fn list<T>(&mut self, mut item: impl FnMut(&mut Self) -> Result<T>) -> Result<Vec<T>> {
+    pub(crate) fn list<T>(&mut self, mut item: impl FnMut(&mut Self) -> Result<T>) -> Result<Vec<T>> {
         let mut out = vec![item(self)?];
         while self.accept_token(&Token::Comma) {
             crate::cancel::check()?;
@@ -152,7 +152,7 @@ impl<'a> Parser<'a> {
     }
 
     /// A string literal.
-    pub fn string(&mut self) -> Result<String> {
+    pub(crate) fn string(&mut self) -> Result<String> {
         match self.peek().and_then(super::literals::text) {
             Some(text) => {
                 self.at += 1;
@@ -165,7 +165,7 @@ impl<'a> Parser<'a> {
         self.peek().and_then(super::literals::text).is_some()
     }
     /// An unsigned integer.
-    pub fn number(&mut self) -> Result<u64> {
+    pub(crate) fn number(&mut self) -> Result<u64> {
         match self.peek() {
             Some(Token::Number(text, _)) if text.bytes().all(|b| b.is_ascii_digit()) => match text.parse() {
                 Ok(value) => {

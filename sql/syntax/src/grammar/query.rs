@@ -15,7 +15,7 @@ use crate::error::{Result, SqlError, SqlState};
 
 impl Parser<'_> {
     /// A query, with or without WITH.
-    pub fn query(&mut self) -> Result<Query> {
+    pub(crate) fn query(&mut self) -> Result<Query> {
         let with = if self.word() == "with" { Some(self.with()?) } else { None };
         self.query_after(with)
     }

@@ -12,7 +12,7 @@ use crate::types::{DataType, Datum};
 
 impl View {
     /// An access control list, as `aclitem[]`.
-    pub fn acl(&self, items: &[AclItem]) -> Datum {
+    pub(crate) fn acl(&self, items: &[AclItem]) -> Datum {
         let name = |role| self.role_name(role).map(str::to_owned);
         array(DataType::ACLITEM, items.iter().filter(|item| !item.held.of_release().is_empty()).map(|item| item.text(&name)))
     }

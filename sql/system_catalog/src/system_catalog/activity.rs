@@ -18,7 +18,7 @@ use crate::value::neutral_session;
 const INET: DataType = DataType(869);
 
 /// Rows of the tables of this topic.
-pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
+pub(crate) fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
     let time = |micros: Option<i64>| micros.map(Datum::TimestampTz);
     Some(match table {
         "pg_settings" => cx.extras.settings().iter().map(|s| setting(cx, s)).collect(),
@@ -38,7 +38,7 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
 }
 
 /// `pg_locks`. A row is shown by its table and, as `virtualxid`, its key in words: there are no pages here.
-pub async fn locks(cx: &Cx<'_>) -> Vec<Row> {
+pub(crate) async fn locks(cx: &Cx<'_>) -> Vec<Row> {
     let rights = cx.rights();
     let lock = |l: super::extras::Lock| {
         let found = l.key.as_ref().and_then(|key| describe_key(&cx.view.catalog, key));
@@ -62,7 +62,7 @@ pub async fn locks(cx: &Cx<'_>) -> Vec<Row> {
 }
 
 /// `pg_stat_activity`: the sessions of all nodes that answer. What one does is seen by those who have the privileges of its role or of `pg_read_all_stats`.
-pub async fn sessions(cx: &Cx<'_>) -> Vec<Row> {
+pub(crate) async fn sessions(cx: &Cx<'_>) -> Vec<Row> {
     let all = cx.extras.activity(cx.session.backend_pid).await;
     all.iter().map(|a| session(cx, a, is_seen(cx, a))).collect()
 }
@@ -73,7 +73,7 @@ fn is_seen(cx: &Cx<'_>, session: &Activity) -> bool {
 }
 
 /// `pg_stat_ssl`: the client connections whose details the role sees in `pg_stat_activity`.
-pub async fn ssl(cx: &Cx<'_>) -> Result<Vec<Row>> {
+pub(crate) async fn ssl(cx: &Cx<'_>) -> Result<Vec<Row>> {
     let sessions = cx.extras.activity(cx.session.backend_pid).await;
     let encryption: BTreeMap<i32, Option<Tls>> = cx.extras.encryption().await.into_iter().collect();
     let shown = sessions.iter().filter(|session| session.client_port.is_some() && is_seen(cx, session));

@@ -14,7 +14,7 @@ use crate::types::{DataType, Datum, NO_TYPMOD};
 use crate::value;
 
 /// Rows of the tables of this topic.
-pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
+pub(crate) fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
     match table {
         "pg_attribute" => Some(pg_attribute(cx)),
         "pg_attrdef" => Some(pg_attrdef(cx)),

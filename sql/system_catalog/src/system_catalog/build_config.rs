@@ -6,7 +6,7 @@ use super::cells::{Row, row};
 use crate::functions::version_text;
 use crate::types::release::Release;
 
-pub fn rows() -> Vec<Row> {
+pub(crate) fn rows() -> Vec<Row> {
     let directory = std::env::current_exe().ok().and_then(|binary| Some(binary.parent()?.display().to_string()));
     directory.map(|directory| row!["BINDIR", directory]).into_iter().chain([row!["VERSION", version_text(Release::current())]]).collect()
 }

@@ -68,7 +68,7 @@ pub fn array<T: Cell>(element: DataType, items: impl IntoIterator<Item = T>) -> 
 }
 
 /// An `int2vector` or `oidvector`.
-pub fn vector<T: Cell>(element: DataType, items: impl IntoIterator<Item = T>) -> Datum {
+pub(crate) fn vector<T: Cell>(element: DataType, items: impl IntoIterator<Item = T>) -> Datum {
     one_dimension(element, 0, items.into_iter().map(Cell::datum).collect())
 }
 

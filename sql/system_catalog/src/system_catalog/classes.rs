@@ -21,7 +21,7 @@ use crate::types::{DataType, Datum};
 const HEAP: Oid = 2;
 
 /// Rows of the tables of this topic.
-pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
+pub(crate) fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
     Some(match table {
         "pg_class" => pg_class(cx),
         "pg_index" => pg_index(cx),
@@ -416,7 +416,7 @@ fn pg_sequence(cx: &Cx<'_>) -> Vec<Row> {
 }
 
 /// `pg_sequences`, whose last values are in the store.
-pub async fn pg_sequences(cx: &Cx<'_>) -> Result<Vec<Row>> {
+pub(crate) async fn pg_sequences(cx: &Cx<'_>) -> Result<Vec<Row>> {
     let mut out = vec![];
     let seen = Privileges::of(&[Privileges::SELECT, Privileges::USAGE]);
     for (r, s) in cx.sequences() {

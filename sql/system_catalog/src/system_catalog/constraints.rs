@@ -11,7 +11,7 @@ use crate::functions::operators_named;
 use crate::types::{DataType, Datum};
 
 /// Rows of the tables of this topic.
-pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
+pub(crate) fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
     match table {
         "pg_constraint" => Some(pg_constraint(cx)),
         _ => None,

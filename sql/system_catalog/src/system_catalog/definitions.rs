@@ -12,7 +12,7 @@ use crate::functions::{FunctionBody, FunctionDef, Volatility, function_by_oid, o
 use crate::types::{DataType, Datum};
 
 /// The text that `what` gives for an object, `None` if there is no such object.
-pub fn definition(view: &View, what: &str, oid: Oid, column: i32) -> Option<String> {
+pub(crate) fn definition(view: &View, what: &str, oid: Oid, column: i32) -> Option<String> {
     let (what, pretty) = match what.strip_suffix("_ext") {
         Some(plain) => (plain, true),
         None => (what, false),
@@ -64,7 +64,7 @@ pub(crate) fn view_definition(view: &View, relation: &RelationDescriptor, pretty
 }
 
 /// A query in the catalog's own words.
-pub fn stored_query(query: &str) -> String {
+pub(crate) fn stored_query(query: &str) -> String {
     format!(" {};", shown_query(query.trim().trim_end_matches(';')))
 }
 
@@ -233,7 +233,7 @@ fn validity(is_enforced: bool, is_validated: bool) -> &'static str {
 }
 
 /// The expression of a CHECK.
-pub fn check_clause(view: &View, table: &TableDescriptor, check: &CheckDescriptor, pretty: bool) -> String {
+pub(crate) fn check_clause(view: &View, table: &TableDescriptor, check: &CheckDescriptor, pretty: bool) -> String {
     view.print(&table.columns, pretty, |p| p.expression(&check.expression))
 }
 
@@ -364,6 +364,6 @@ fn function_definition(oid: Oid) -> Option<String> {
 }
 
 /// A function's arguments: mode (`i`, `o`, `b`, `v`, `t`), name, type.
-pub fn arguments(oid: Oid) -> Vec<(u8, String, DataType)> {
+pub(crate) fn arguments(oid: Oid) -> Vec<(u8, String, DataType)> {
     arguments_of(function_by_oid(oid), fixed::procs().get(&oid).copied())
 }

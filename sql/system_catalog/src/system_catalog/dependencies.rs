@@ -54,7 +54,7 @@ const PARTITION_PRIMARY: char = 'P';
 const PARTITION_SECONDARY: char = 'S';
 
 /// Rows of the table of this topic.
-pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
+pub(crate) fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
     if table != "pg_depend" {
         return None;
     }

@@ -9,7 +9,7 @@ use crate::functions::quote_ident;
 use crate::types::{DataType, Datum};
 
 /// Rows of the table of this topic.
-pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
+pub(crate) fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
     if table != "pg_statistic_ext" {
         return None;
     }
@@ -60,13 +60,13 @@ fn find(view: &View, oid: Oid) -> Option<(&RelationDescriptor, &StatisticsObject
 }
 
 /// Whether the object is found without its schema.
-pub fn is_visible(view: &View, oid: Oid) -> Option<bool> {
+pub(crate) fn is_visible(view: &View, oid: Oid) -> Option<bool> {
     let schema = view.schema_name(find(view, oid)?.1.schema)?;
     Some(view.search_path.iter().any(|name| name == schema))
 }
 
 /// `pg_get_statisticsobjdef` and its kin.
-pub fn definition(view: &View, what: &str, oid: Oid) -> Option<Datum> {
+pub(crate) fn definition(view: &View, what: &str, oid: Oid) -> Option<Datum> {
     let (relation, object) = find(view, oid)?;
     let expressions = expressions(view, relation, object, what != "pg_get_statisticsobjdef_expressions");
     if what == "pg_get_statisticsobjdef_expressions" {

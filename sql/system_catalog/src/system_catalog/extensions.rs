@@ -23,14 +23,14 @@ const PRONAMESPACE: usize = 2;
 
 impl View {
     /// The extensions that were created in this database.
-    pub fn extensions(&self) -> impl Iterator<Item = &ExtensionDescriptor> {
+    pub(crate) fn extensions(&self) -> impl Iterator<Item = &ExtensionDescriptor> {
         let all = self.catalog.databases.get(&self.database).into_iter().flat_map(|database| &database.extensions);
         // Earlier releases kept an extension when its schema was dropped.
         all.filter(|extension| self.schema_name(extension.schema).is_some())
     }
 
     /// One of them by name.
-    pub fn extension(&self, name: &str) -> Option<&ExtensionDescriptor> {
+    pub(crate) fn extension(&self, name: &str) -> Option<&ExtensionDescriptor> {
         self.extensions().find(|extension| extension.name == name)
     }
 
@@ -52,7 +52,7 @@ impl View {
     }
 
     /// Whether this database has the built-in function with this OID, and its operators.
-    pub fn has_function(&self, oid: Oid) -> bool {
+    pub(crate) fn has_function(&self, oid: Oid) -> bool {
         if crate::functions::registry::is_newer_than_15(oid) {
             return crate::types::release::Release::is_18();
         }
@@ -86,7 +86,7 @@ impl View {
 }
 
 /// Rows of the tables of this topic.
-pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
+pub(crate) fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
     let installed = |e: &BuiltInExtension| e.name == "plpgsql" || cx.view.extension(e.name).is_some();
     Some(match table {
         "pg_extension" => {
@@ -138,13 +138,13 @@ fn required(extension: &str) -> Datum {
 }
 
 /// Their rows in `pg_description`.
-pub fn comments(cx: &Cx<'_>) -> Vec<Row> {
+pub(crate) fn comments(cx: &Cx<'_>) -> Vec<Row> {
     let class = fixed::relation_named("pg_extension").map_or(0, |r| r.oid);
     cx.view.extensions().filter_map(|e| Some(row![e.id, class, 0, e.comment.as_ref()?])).collect()
 }
 
 /// The objects that an extension brings, each by its system table and OID.
-pub fn members(extension: &str) -> impl Iterator<Item = (&'static str, Oid)> {
+pub(crate) fn members(extension: &str) -> impl Iterator<Item = (&'static str, Oid)> {
     let brings = move |function: Oid| extension_of(function) == Some(extension);
     let types = DataType::of_extension(extension).map(|ty| ("pg_type", ty.0));
     let functions = all_functions().filter(move |f| brings(f.oid)).map(|f| ("pg_proc", f.oid));
@@ -158,7 +158,7 @@ pub fn members(extension: &str) -> impl Iterator<Item = (&'static str, Oid)> {
 }
 
 /// The operators of extensions, as rows of `pg_operator`.
-pub fn operators(view: &View) -> Vec<Row> {
+pub(crate) fn operators(view: &View) -> Vec<Row> {
     let find = |symbol: Option<&str>, left: Option<DataType>, right: Option<DataType>| {
         let fits = |other: &&OperatorDef| other.left == left && Some(other.right) == right;
         symbol.and_then(|symbol| operators_named(symbol).iter().find(fits)).map_or(0, |other| other.oid)

@@ -35,7 +35,7 @@ fn neutral_session() -> SessionView {
 }
 
 /// A value as the type that a column has: text, where Meridian does not have it.
-pub fn value(ty: DataType, text: &str) -> Datum {
+pub(crate) fn value(ty: DataType, text: &str) -> Datum {
     match known(ty) {
         DataType::TEXT => Datum::text(text),
         ty => parse_text(ty, NO_TYPMOD, text, &neutral_session()).unwrap_or(Datum::Null),
@@ -107,7 +107,7 @@ files! {
 
 /// A function of PostgreSQL's that Meridian has, or that belongs to a type: its columns of `pg_proc` as far as they differ between functions.
 #[derive(Debug)]
-pub struct ProcRow {
+pub(crate) struct ProcRow {
     /// `oid`
     pub oid: Oid,
     /// `proname`
@@ -158,7 +158,7 @@ fn all_procs() -> &'static BTreeMap<Oid, ProcRow> {
 }
 
 /// Every function that Meridian has, and those that belong to a type's input and output.
-pub fn procs() -> &'static BTreeMap<Oid, &'static ProcRow> {
+pub(crate) fn procs() -> &'static BTreeMap<Oid, &'static ProcRow> {
     static SHOWN: LazyLock<BTreeMap<Oid, &'static ProcRow>> = LazyLock::new(|| {
         // `typinput` to `typmodout` of every type.
         let of_type = |r: &'static Row| r.get(11..17).unwrap_or(&[]).iter().filter_map(Datum::as_oid);

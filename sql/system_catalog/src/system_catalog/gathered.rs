@@ -116,7 +116,7 @@ fn each(cx: &Cx<'_>, seen: bool, show: &mut dyn FnMut(Gathered<'_>)) {
 }
 
 /// `pg_stats`
-pub fn columns(cx: &Cx<'_>) -> Vec<Row> {
+pub(crate) fn columns(cx: &Cx<'_>) -> Vec<Row> {
     let mut out = vec![];
     each(cx, true, &mut |g| {
         let (values, shares) = g.common();
@@ -141,7 +141,7 @@ pub fn columns(cx: &Cx<'_>) -> Vec<Row> {
 }
 
 /// `pg_statistic`
-pub fn slots(cx: &Cx<'_>) -> Vec<Row> {
+pub(crate) fn slots(cx: &Cx<'_>) -> Vec<Row> {
     let mut out = vec![];
     each(cx, false, &mut |g| {
         let operator = |symbol: &str| resolve_operator(symbol, Some(g.ty), g.ty).map_or(0, |found| found.operator.oid);

@@ -42,7 +42,7 @@ pub struct CatalogObject {
     /// `object_type`
     pub kind: &'static str,
     /// Its name without any qualifier. A default has that of its column.
-    pub own_name: String,
+    pub(crate) own_name: String,
     /// The relation, type, routine, schema or database whose descriptor has it.
     pub holder: Oid,
     /// The object that it is dropped with.
@@ -50,7 +50,7 @@ pub struct CatalogObject {
     /// See [`Feature`].
     pub feature: Feature,
     /// Its owner, unless it is only a part.
-    pub owner: Option<Oid>,
+    pub(crate) owner: Option<Oid>,
     /// Sorts objects as PostgreSQL's OIDs would.
     pub age: (Oid, u32),
     schema: Option<String>,

@@ -207,7 +207,7 @@ impl SystemCatalog {
     ///
     /// # Errors
     /// `42P01` for a name that [`find`] does not give; errors of the store for sequences' states.
-    pub async fn table_rows(
+    pub(crate) async fn table_rows(
         &self,
         table: &str,
         asked: &[Asked],

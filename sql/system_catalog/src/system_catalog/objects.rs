@@ -21,7 +21,7 @@ const DEFAULT_TABLESPACE: Oid = 1663;
 const POSTGRES_EPOCH_SECONDS: i64 = 946_684_800;
 
 /// Rows of the tables of this topic.
-pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
+pub(crate) fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
     Some(match table {
         "pg_namespace" => {
             let granted = |oid: Oid| match cx.view.catalog.schemas.get(&oid) {

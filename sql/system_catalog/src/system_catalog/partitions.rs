@@ -18,7 +18,7 @@ use crate::types::{DataType, Datum};
 const LISTS: usize = 32;
 
 /// Rows of the tables of this topic.
-pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
+pub(crate) fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
     match table {
         "pg_partitioned_table" => Some(pg_partitioned_table(cx)),
         "pg_inherits" => Some(pg_inherits(cx)),
@@ -28,7 +28,7 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
 
 /// Partitioned tables and partitions as they are shown, each made when somebody asks for it. What was made stays, so that it can be borrowed.
 #[derive(Debug, Default)]
-pub struct Shown([Made; LISTS]);
+pub(crate) struct Shown([Made; LISTS]);
 
 #[derive(Debug, Default)]
 struct Made(OnceLock<Box<(Oid, Option<RelationDescriptor>, Made)>>);
@@ -48,7 +48,7 @@ impl Shown {
 
 impl View {
     /// A relation as it is shown: partitions are tables, and no index begins with their numbers.
-    pub fn shown<'v>(&'v self, relation: &'v RelationDescriptor) -> &'v RelationDescriptor {
+    pub(crate) fn shown<'v>(&'v self, relation: &'v RelationDescriptor) -> &'v RelationDescriptor {
         let refers_to_partition = relation.key_options.values().any(|options| options.referenced_partition.is_some());
         let database = (self.region_display == RegionDisplay::Localities).then(|| self.catalog.databases.get(&relation.database)).flatten();
         let confinement = database.map(|database| confinement::parameters_of(relation, database)).unwrap_or_default();
@@ -79,7 +79,7 @@ impl View {
     }
 
     /// How many of the tables that a relation inherits from have something, a partition's own table among them.
-    pub fn inherited(&self, relation: &RelationDescriptor, has: impl Fn(&TableDescriptor) -> bool) -> i32 {
+    pub(crate) fn inherited(&self, relation: &RelationDescriptor, has: impl Fn(&TableDescriptor) -> bool) -> i32 {
         let parents = relation.parents.iter().filter_map(|parent| self.catalog.relations.get(parent)?.table());
         parents.filter(|parent| has(parent)).count() as i32 + i32::from(relation.partition.is_some())
     }
@@ -90,7 +90,7 @@ impl View {
     }
 
     /// `RANGE (at)`
-    pub fn partition_key(&self, oid: Oid) -> Option<String> {
+    pub(crate) fn partition_key(&self, oid: Oid) -> Option<String> {
         let Class::Relation(relation) = self.class(oid)? else { return None };
         let (division, table) = (&relation.partitioned.as_ref()?.division, relation.table()?);
         let by = match division.by {
@@ -138,7 +138,7 @@ impl View {
     }
 
     /// What a partition, or an index of one, is part of.
-    pub fn above(&self, oid: Oid) -> Option<Oid> {
+    pub(crate) fn above(&self, oid: Oid) -> Option<Oid> {
         match self.class(oid)? {
             Class::Relation(relation) => Some(relation.partition.as_ref()?.parent),
             Class::Index(relation, ..) => {

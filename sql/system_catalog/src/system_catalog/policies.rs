@@ -10,7 +10,7 @@ use crate::rights::{PUBLIC, Policy};
 use crate::types::DataType;
 
 /// Rows of the tables of this topic.
-pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
+pub(crate) fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
     let each = |make: fn(&Cx<'_>, &RelationDescriptor, &Policy) -> Row| {
         let mut out = vec![];
         for relation in cx.relations() {

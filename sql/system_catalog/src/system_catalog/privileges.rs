@@ -69,7 +69,7 @@ fn rights(lookup: &Lookup, role: Oid) -> Rights<'_> {
 }
 
 /// Answers one of the functions: `(user, object, …, privilege)` or the same without the user.
-pub fn ask(lookup: &Lookup, function: &str, args: &[Datum]) -> Result<Datum> {
+pub(crate) fn ask(lookup: &Lookup, function: &str, args: &[Datum]) -> Result<Datum> {
     let objects = if function == "has_column_privilege" { 2 } else { 1 };
     let (user, rest) = if args.len() > objects + 1 { (args.first(), &args[1..]) } else { (None, args) };
     let (Some(object), Some(privilege)) = (rest.first(), rest.last().and_then(Datum::as_str)) else {
@@ -107,7 +107,7 @@ pub fn ask(lookup: &Lookup, function: &str, args: &[Datum]) -> Result<Datum> {
 }
 
 /// Whether the policies of a table count for the session's role.
-pub fn is_secured(lookup: &Lookup, object: Option<&Datum>) -> bool {
+pub(crate) fn is_secured(lookup: &Lookup, object: Option<&Datum>) -> bool {
     let rights = rights(lookup, role(lookup, None).unwrap_or(PUBLIC));
     match object.map(|object| class_of(lookup, object)) {
         Some(Ok(Some(Class::Relation(r)))) => matches!(policy::is_secured(r, &rights, true), Ok(true)),

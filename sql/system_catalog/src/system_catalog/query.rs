@@ -49,7 +49,7 @@ const KEYWORDS_OF_18: [&str; 13] = [
 ];
 
 /// The query, if it is one of those that this module knows. `names` are its columns'.
-pub fn printed(view: &View, text: &str, names: &[String], pretty: bool) -> Option<String> {
+pub(crate) fn printed(view: &View, text: &str, names: &[String], pretty: bool) -> Option<String> {
     let Ok(Some(crate::front::Parsed { statement: crate::front::Statement::Query { ast: tree, .. }, .. })) = crate::front::parse_one(text)
     else {
         return None;
@@ -64,7 +64,7 @@ pub fn printed(view: &View, text: &str, names: &[String], pretty: bool) -> Optio
 }
 
 /// The stored text of a query in PostgreSQL's syntax, with the present names of objects. `names` are its columns'.
-pub fn as_written(view: &View, text: &str, names: &[String], calls: &ExtensionCalls) -> Option<String> {
+pub(crate) fn as_written(view: &View, text: &str, names: &[String], calls: &ExtensionCalls) -> Option<String> {
     let (mut has_names, mut standard) = (false, String::new());
     pinned::rewritten(Definition::Query, text, |tree| {
         calls.qualify(tree);

@@ -9,7 +9,7 @@ use crate::rights::StoredSetting;
 use crate::types::{DataType, Datum};
 
 /// Rows of the tables of this topic.
-pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
+pub(crate) fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
     let all = || cx.wanted_roles(table).into_iter();
     let login = || all().filter(|r| r.login);
     Some(match table {
@@ -34,7 +34,7 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
 }
 
 /// Whether the session's user may see what only superusers may.
-pub fn is_superuser(cx: &Cx<'_>) -> bool {
+pub(crate) fn is_superuser(cx: &Cx<'_>) -> bool {
     cx.rights().is_superuser()
 }
 

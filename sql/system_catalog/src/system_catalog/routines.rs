@@ -34,12 +34,12 @@ pub(crate) fn mode_letter(mode: Mode) -> char {
 
 impl View {
     /// The routines of this database.
-    pub fn routines(&self) -> impl Iterator<Item = &Routine> {
+    pub(crate) fn routines(&self) -> impl Iterator<Item = &Routine> {
         self.catalog.all_routines().map(Arc::as_ref).filter(|routine| routine.database == self.database)
     }
 
     /// One of them.
-    pub fn routine(&self, oid: Oid) -> Option<&Routine> {
+    pub(crate) fn routine(&self, oid: Oid) -> Option<&Routine> {
         self.catalog.routine(oid).map(Arc::as_ref).filter(|routine| routine.database == self.database)
     }
 

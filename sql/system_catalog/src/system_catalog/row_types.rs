@@ -6,7 +6,7 @@ use crate::catalog::descriptor::ROOT_ROLE_OID;
 use crate::types::NO_TYPMOD;
 
 /// Rows of `pg_type` for them.
-pub fn rows(cx: &Cx<'_>) -> Vec<Row> {
+pub(crate) fn rows(cx: &Cx<'_>) -> Vec<Row> {
     let row = |r: &super::SystemRelation| {
         row![
             r.row_type,

@@ -25,7 +25,7 @@ fn is_operator(oid: Oid) -> bool {
 }
 
 /// Whether a table's file has a row with this OID that is shown.
-pub fn has_row(table: &str, oid: Oid) -> bool {
+pub(crate) fn has_row(table: &str, oid: Oid) -> bool {
     fixed::rows(table).unwrap_or(&[]).iter().any(|r| r.first().and_then(Datum::as_oid) == Some(oid))
 }
 
@@ -37,7 +37,7 @@ fn is_family(oid: Oid) -> bool {
 }
 
 /// The row as it is shown, if it is.
-pub fn row(table: &str, mut row: Row) -> Option<Row> {
+pub(crate) fn row(table: &str, mut row: Row) -> Option<Row> {
     let there = match table {
         "pg_aggregate" => function_by_oid(oid(&row, 0)).is_some(),
         "pg_amop" => is_family(oid(&row, 1)) && is_operator(oid(&row, 6)),

@@ -13,7 +13,7 @@ use crate::catalog::descriptor::*;
 use crate::types::{DataType, Datum};
 
 /// Rows of the tables of this topic.
-pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
+pub(crate) fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
     // Each topic covers one kind of relation. System relations have no statistics.
     let topic =
         table.strip_prefix("pg_statio_").or_else(|| table.strip_prefix("pg_stat_xact_")).or_else(|| table.strip_prefix("pg_stat_"))?;
@@ -82,7 +82,7 @@ fn indexes(cx: &Cx<'_>, table: &str) -> Vec<Row> {
 }
 
 /// `pg_stat_database`.
-pub async fn databases(cx: &Cx<'_>) -> Vec<Row> {
+pub(crate) async fn databases(cx: &Cx<'_>) -> Vec<Row> {
     let sessions = cx.extras.activity(cx.session.backend_pid).await;
     let row = |d: &Arc<DatabaseDescriptor>| {
         let connected = sessions.iter().filter(|a| a.database == d.name).count() as i32;

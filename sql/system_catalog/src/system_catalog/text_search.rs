@@ -8,15 +8,15 @@ use crate::types::other::language::{LANGUAGES, SIMPLE_TEMPLATE, SNOWBALL_TEMPLAT
 use crate::types::{DataType, Datum};
 
 /// The parser `default`.
-pub const PARSER: Oid = 3722;
+pub(crate) const PARSER: Oid = 3722;
 
 /// Rows of the tables of this topic.
-pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
+pub(crate) fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
     Some([all(table)?, cx.view.user_object_rows(table)].concat())
 }
 
 /// Whether one of these tables has an object with this OID.
-pub fn has(table: &str, oid: Oid) -> bool {
+pub(crate) fn has(table: &str, oid: Oid) -> bool {
     all(table).is_some_and(|rows| rows.iter().any(|row| row.first().and_then(Datum::as_oid) == Some(oid)))
 }
 

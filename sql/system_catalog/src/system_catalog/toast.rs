@@ -7,24 +7,24 @@ use super::view::View;
 use crate::catalog::descriptor::{Oid, RelationDescriptor, StorageOption};
 
 /// The schema of TOAST tables.
-pub const SCHEMA: (Oid, &str) = (99, "pg_toast");
+pub(crate) const SCHEMA: (Oid, &str) = (99, "pg_toast");
 /// What is added to the OID of a table for that of its TOAST table. No relation has an OID as high.
 const OID_OFFSET: Oid = 0x7000_0000;
 
 /// The `toast.…` parameters of a table, without that prefix.
-pub fn options(relation: &RelationDescriptor) -> Vec<StorageOption> {
+pub(crate) fn options(relation: &RelationDescriptor) -> Vec<StorageOption> {
     relation.options.iter().filter_map(|(name, value)| Some((name.strip_prefix("toast.")?.to_owned(), value.clone()))).collect()
 }
 
 /// The OID of a table's TOAST table. As in PostgreSQL, a table has none unless it stores a column whose values can be long.
-pub fn oid(relation: &RelationDescriptor) -> Option<Oid> {
+pub(crate) fn oid(relation: &RelationDescriptor) -> Option<Oid> {
     let table = relation.table().filter(|_| relation.partitioned.is_none() && !options(relation).is_empty())?;
     let has_long_values = table.columns.iter().any(|column| !column.hidden && column.ty.len() == -1);
     relation.id.checked_add(OID_OFFSET).filter(|_| has_long_values)
 }
 
 /// The name of a table's TOAST table.
-pub fn name(table: Oid) -> String {
+pub(crate) fn name(table: Oid) -> String {
     format!("pg_toast_{table}")
 }
 

@@ -12,7 +12,7 @@ use crate::functions::quote_ident;
 use crate::types::{DataType, Datum};
 
 /// Rows of the tables of this topic.
-pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
+pub(crate) fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
     Some(match table {
         "pg_trigger" => all(cx).map(|(relation, trigger)| stored(&cx.view, relation, trigger)).collect(),
         "triggers" => all(cx).flat_map(|(relation, trigger)| standard(cx, relation, trigger)).collect(),

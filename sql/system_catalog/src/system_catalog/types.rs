@@ -14,7 +14,7 @@ use crate::types::{DataType, Datum, NO_TYPMOD};
 const INTERNAL_LANGUAGE: Oid = 12;
 
 /// Rows of the tables of this topic.
-pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
+pub(crate) fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
     match table {
         "pg_type" => Some(
             fixed::types()
@@ -69,7 +69,7 @@ fn extension_types(cx: &Cx<'_>) -> impl Iterator<Item = Row> {
 }
 
 /// The rows of `pg_proc` about all built-in functions, including those of extensions that a database has not created.
-pub fn pg_proc() -> &'static [Row] {
+pub(crate) fn pg_proc() -> &'static [Row] {
     static ROWS: LazyLock<Vec<Row>> = LazyLock::new(|| {
         let known = fixed::procs().values().map(|p| proc_row(p));
         let own = all_functions().filter(|f| !fixed::procs().contains_key(&f.oid)).map(own_proc_row);

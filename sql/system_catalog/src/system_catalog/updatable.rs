@@ -9,13 +9,13 @@ use crate::catalog::trigger::TriggerEvent;
 use crate::plan::bind::{MAX_VIEW_DEPTH, shown_through_in};
 
 /// What `pg_relation_is_updatable` adds up: one bit for each kind of statement.
-pub const UPDATE: i32 = 1 << 2;
-pub const INSERT: i32 = 1 << 3;
-pub const DELETE: i32 = 1 << 4;
+pub(crate) const UPDATE: i32 = 1 << 2;
+pub(crate) const INSERT: i32 = 1 << 3;
+pub(crate) const DELETE: i32 = 1 << 4;
 
 /// Statements that can change the rows of a relation.
 #[derive(Clone, Copy, Debug)]
-pub struct Changes(pub i32);
+pub(crate) struct Changes(pub i32);
 
 impl Changes {
     /// The statements that INSTEAD OF triggers take.
@@ -37,7 +37,7 @@ impl Changes {
 
 impl View {
     /// Which statements a relation takes.
-    pub fn changes(&self, oid: Oid) -> Changes {
+    pub(crate) fn changes(&self, oid: Oid) -> Changes {
         Changes(match self.writable_columns(oid) {
             None => 0,
             Some(columns) if columns.is_empty() => DELETE,
@@ -60,7 +60,7 @@ impl View {
     }
 
     /// Whether a column can be written, by number.
-    pub fn is_writable(&self, oid: Oid, column: i64) -> bool {
+    pub(crate) fn is_writable(&self, oid: Oid, column: i64) -> bool {
         let name = match self.class(oid) {
             Some(Class::Relation(relation)) => shown_columns(relation).into_iter().find(|c| i64::from(c.id) == column).map(|c| c.name),
             Some(Class::System(system)) => {

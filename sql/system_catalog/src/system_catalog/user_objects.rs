@@ -50,12 +50,12 @@ fn mapping_rows(object: &UserObject) -> Vec<Row> {
 
 impl View {
     /// The objects of this database.
-    pub fn user_objects(&self) -> impl Iterator<Item = &UserObject> {
+    pub(crate) fn user_objects(&self) -> impl Iterator<Item = &UserObject> {
         self.catalog.user_objects_of(self.database).iter().map(Arc::as_ref)
     }
 
     /// One of them.
-    pub fn user_object(&self, oid: Oid) -> Option<&UserObject> {
+    pub(crate) fn user_object(&self, oid: Oid) -> Option<&UserObject> {
         self.catalog.user_object(self.database, oid).map(Arc::as_ref)
     }
 
@@ -162,7 +162,7 @@ impl View {
     }
 
     /// The OID of a configuration or dictionary that is not built in.
-    pub fn search_object_oid(&self, ty: DataType, schema: Option<&str>, name: &str) -> Option<Oid> {
+    pub(crate) fn search_object_oid(&self, ty: DataType, schema: Option<&str>, name: &str) -> Option<Oid> {
         let unaccent = || {
             let own = self.extension("unaccent").filter(|_| ty == DataType::REGDICTIONARY && name == "unaccent")?.schema;
             schema.map_or(self.is_in_path(own), |schema| self.schema_name(own) == Some(schema)).then_some(UNACCENT_DICTIONARY)
@@ -171,13 +171,13 @@ impl View {
     }
 
     /// The same for an unqualified name, among the schemas that the search path has before `pg_catalog`.
-    pub fn search_object_before_built_ins(&self, ty: DataType, name: &str) -> Option<Oid> {
+    pub(crate) fn search_object_before_built_ins(&self, ty: DataType, name: &str) -> Option<Oid> {
         let mut schemas = self.search_path.iter().take_while(|schema| *schema != "pg_catalog");
         schemas.find_map(|schema| self.search_object_oid(ty, Some(schema), name))
     }
 
     /// The inverse of [`Self::search_object_oid`]. With `qualified`, the name has its schema in any case.
-    pub fn search_object_name(&self, ty: DataType, oid: Oid, qualified: bool) -> Option<String> {
+    pub(crate) fn search_object_name(&self, ty: DataType, oid: Oid, qualified: bool) -> Option<String> {
         if (ty, oid) == (DataType::REGDICTIONARY, UNACCENT_DICTIONARY) {
             return Some(self.name_in(self.extension("unaccent")?.schema, "unaccent"));
         }
@@ -189,7 +189,7 @@ impl View {
     }
 
     /// Any dictionary.
-    pub fn search_dictionary(&self, oid: Oid) -> Option<Dictionary> {
+    pub(crate) fn search_dictionary(&self, oid: Oid) -> Option<Dictionary> {
         Dictionary::built_in(oid).or_else(|| match &self.user_object(oid)?.body {
             ObjectBody::Dictionary { template, options } => Dictionary::of_template(*template, options).ok(),
             _ => None,
@@ -197,7 +197,7 @@ impl View {
     }
 
     /// The dictionaries of a user's configuration.
-    pub fn search_mappings(&self, oid: Oid) -> Option<Mappings> {
+    pub(crate) fn search_mappings(&self, oid: Oid) -> Option<Mappings> {
         let ObjectBody::Configuration(mappings) = &self.user_object(oid)?.body else { return None };
         let each = mappings.iter().flat_map(|(kind, dictionaries)| dictionaries.iter().map(|dictionary| (*kind, *dictionary)));
         each.map(|(kind, dictionary)| Some((kind, dictionary, self.search_dictionary(dictionary)?))).collect()

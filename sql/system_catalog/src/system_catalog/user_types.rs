@@ -28,7 +28,7 @@ use crate::types::{DataType, Datum, NO_TYPMOD};
 use crate::value::neutral_session;
 
 /// Rows of the tables of this topic.
-pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
+pub(crate) fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
     match table {
         "pg_enum" => Some(pg_enum(cx)),
         "pg_range" => Some(pg_range(cx)),
@@ -38,7 +38,7 @@ pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
 
 impl View {
     /// Types that users have made in this database, and the domain of `earthdistance`.
-    pub fn types(&self) -> impl Iterator<Item = &TypeDescriptor> {
+    pub(crate) fn types(&self) -> impl Iterator<Item = &TypeDescriptor> {
         self.catalog.types.values().map(Arc::as_ref).filter(|ty| ty.database == self.database).chain(self.earth_domain())
     }
 
@@ -52,7 +52,7 @@ impl View {
     }
 
     /// Composite types: what `pg_class` has a row for.
-    pub fn composites(&self) -> impl Iterator<Item = (&TypeDescriptor, &CompositeDescriptor)> {
+    pub(crate) fn composites(&self) -> impl Iterator<Item = (&TypeDescriptor, &CompositeDescriptor)> {
         self.types().filter_map(|ty| match &ty.kind {
             TypeKind::Composite(composite) => Some((ty, composite)),
             _ => None,
@@ -60,7 +60,7 @@ impl View {
     }
 
     /// Domains.
-    pub fn domains(&self) -> impl Iterator<Item = (&TypeDescriptor, &DomainDescriptor)> {
+    pub(crate) fn domains(&self) -> impl Iterator<Item = (&TypeDescriptor, &DomainDescriptor)> {
         self.types().filter_map(|ty| Some((ty, ty.domain()?)))
     }
 
@@ -341,7 +341,7 @@ impl TypeRow {
 }
 
 /// The rows of `pg_type` about types of users, and about the rows of their tables.
-pub fn pg_type(cx: &Cx<'_>) -> Vec<Row> {
+pub(crate) fn pg_type(cx: &Cx<'_>) -> Vec<Row> {
     let mut all = vec![];
     for ty in cx.view.types() {
         let plain = |ty_: DataType, name: &str| TypeRow {
@@ -422,7 +422,7 @@ pub(super) fn attributes(cx: &Cx<'_>) -> Vec<Row> {
 }
 
 /// A domain's default as PostgreSQL prints it.
-pub fn domain_default(view: &View, domain: &DomainDescriptor) -> Option<String> {
+pub(crate) fn domain_default(view: &View, domain: &DomainDescriptor) -> Option<String> {
     let text = domain.default.as_ref()?;
     Some(view.print(&[], false, |printer| printer.default(text, &value_column(domain))))
 }
@@ -514,13 +514,13 @@ fn all_comments(view: &View) -> Vec<(Oid, &'static str, i32, &String)> {
 }
 
 /// The same as rows of `pg_description`.
-pub fn comments(cx: &Cx<'_>) -> Vec<Row> {
+pub(crate) fn comments(cx: &Cx<'_>) -> Vec<Row> {
     let class = |name: &str| fixed::relation_named(name).map_or(0, |r| r.oid);
     all_comments(&cx.view).into_iter().map(|(object, of, part, text)| row![object, class(of), part, text]).collect()
 }
 
 /// The comment on an object, or on a part of it, if it belongs to a type.
-pub fn comment(view: &View, oid: Oid, class: Option<&str>, part: i64) -> Option<String> {
+pub(crate) fn comment(view: &View, oid: Oid, class: Option<&str>, part: i64) -> Option<String> {
     let this = |(object, of, number, _): &(Oid, &str, i32, &String)| {
         *object == oid && i64::from(*number) == part && class.is_none_or(|class| class == *of)
     };

@@ -72,7 +72,7 @@ impl RegionDisplay {
 
 /// What an OID of `pg_class` is.
 #[derive(Clone, Copy, Debug)]
-pub enum Class<'a> {
+pub(crate) enum Class<'a> {
     /// A table, view or sequence.
     Relation(&'a RelationDescriptor),
     /// An index and its table.
@@ -104,7 +104,7 @@ pub(crate) const SEQUENCE_COLUMNS: [(&str, DataType); 3] =
     [("last_value", DataType::INT8), ("log_cnt", DataType::INT8), ("is_called", DataType::BOOL)];
 
 /// The columns of a table or view that are shown.
-pub fn shown_columns(relation: &RelationDescriptor) -> Vec<ColumnDescriptor> {
+pub(crate) fn shown_columns(relation: &RelationDescriptor) -> Vec<ColumnDescriptor> {
     match &relation.kind {
         RelationKind::Table(t) => t.columns.iter().filter(|c| !c.hidden).cloned().collect(),
         RelationKind::View(v) => v.columns.clone(),
@@ -131,7 +131,7 @@ pub fn shown_columns(relation: &RelationDescriptor) -> Vec<ColumnDescriptor> {
 }
 
 /// Whether a column is shown with a `DEFAULT`. An identity column's sequence is none. Nor is a plain NULL, unless it overrides that of a domain.
-pub fn has_default(column: &ColumnDescriptor) -> bool {
+pub(crate) fn has_default(column: &ColumnDescriptor) -> bool {
     // A constant of type `interval` takes its modifier without a cast.
     let needs_cast = column.typmod != NO_TYPMOD && column.ty != DataType::INTERVAL;
     let is_null = |text: &String| text == "NULL" && !needs_cast && !column.ty.is_domain();
@@ -139,7 +139,7 @@ pub fn has_default(column: &ColumnDescriptor) -> bool {
 }
 
 /// A column's name as SQL writes it; empty for a column that is not there.
-pub fn column_name(table: &TableDescriptor, id: u32) -> String {
+pub(crate) fn column_name(table: &TableDescriptor, id: u32) -> String {
     table.column(id).map(|c| quote_ident(&c.name)).unwrap_or_default()
 }
 
@@ -150,17 +150,17 @@ impl View {
     }
 
     /// Relations of this database, by OID.
-    pub fn relations(&self) -> impl Iterator<Item = &RelationDescriptor> {
+    pub(crate) fn relations(&self) -> impl Iterator<Item = &RelationDescriptor> {
         self.catalog.relations.values().map(|r| self.shown(r)).filter(|r| r.database == self.database)
     }
 
     /// Tables of this database.
-    pub fn tables(&self) -> impl Iterator<Item = (&RelationDescriptor, &TableDescriptor)> {
+    pub(crate) fn tables(&self) -> impl Iterator<Item = (&RelationDescriptor, &TableDescriptor)> {
         self.relations().filter_map(|r| Some((r, r.table()?)))
     }
 
     /// Schemas of this database: OID, name, owner, comment.
-    pub fn schemas(&self) -> Vec<(Oid, &str, Oid, Option<&str>)> {
+    pub(crate) fn schemas(&self) -> Vec<(Oid, &str, Oid, Option<&str>)> {
         let mut all = vec![
             (PG_CATALOG_OID, "pg_catalog", ROOT_ROLE_OID, Some("system catalog schema")),
             (INFORMATION_SCHEMA_OID, "information_schema", ROOT_ROLE_OID, None),
@@ -171,7 +171,7 @@ impl View {
     }
 
     /// A schema's name.
-    pub fn schema_name(&self, oid: Oid) -> Option<&str> {
+    pub(crate) fn schema_name(&self, oid: Oid) -> Option<&str> {
         match oid {
             PG_CATALOG_OID => Some("pg_catalog"),
             INFORMATION_SCHEMA_OID => Some("information_schema"),
@@ -186,7 +186,7 @@ impl View {
     }
 
     /// A name as SQL writes it, with its schema if that is not in the search path.
-    pub fn name_in(&self, schema: Oid, name: &str) -> String {
+    pub(crate) fn name_in(&self, schema: Oid, name: &str) -> String {
         match self.schema_name(schema).filter(|_| !self.is_in_path(schema)) {
             Some(schema) => format!("{}.{}", quote_ident(schema), quote_ident(name)),
             None => quote_ident(name),
@@ -194,27 +194,27 @@ impl View {
     }
 
     /// Whether a relation is one of the session's temporary ones.
-    pub fn is_temporary(&self, relation: &RelationDescriptor) -> bool {
+    pub(crate) fn is_temporary(&self, relation: &RelationDescriptor) -> bool {
         self.catalog.temporary().schema().is_some_and(|schema| schema.id == relation.schema)
     }
 
     /// A role's name.
-    pub fn role_name(&self, oid: Oid) -> Option<&str> {
+    pub(crate) fn role_name(&self, oid: Oid) -> Option<&str> {
         self.catalog.role(oid).map(|r| r.name.as_str())
     }
 
     /// The current database's name.
-    pub fn database_name(&self) -> &str {
+    pub(crate) fn database_name(&self) -> &str {
         self.catalog.databases.get(&self.database).map_or("", |d| d.name.as_str())
     }
 
     /// The comment on an object that has no place for it in its own descriptor, if it is one of this database or of all.
-    pub fn comment(&self, oid: Oid) -> Option<&CommentDescriptor> {
+    pub(crate) fn comment(&self, oid: Oid) -> Option<&CommentDescriptor> {
         self.catalog.comments.get(&oid).map(|comment| &**comment).filter(|comment| self.is_here(comment))
     }
 
     /// All such comments.
-    pub fn comments(&self) -> impl Iterator<Item = &CommentDescriptor> {
+    pub(crate) fn comments(&self) -> impl Iterator<Item = &CommentDescriptor> {
         self.catalog.comments.values().map(|comment| &**comment).filter(|comment| self.is_here(comment))
     }
 
@@ -228,7 +228,7 @@ impl View {
     }
 
     /// The relation that an OID is of: itself, or the table of an index, constraint or trigger.
-    pub fn owner(&self, oid: Oid) -> Option<Oid> {
+    pub(crate) fn owner(&self, oid: Oid) -> Option<Oid> {
         if oid < FIRST_USER_OID {
             return system_18::visible_by_oid(oid).map(|r| r.oid);
         }
@@ -278,7 +278,7 @@ impl View {
     }
 
     /// What an OID of `pg_class` is, in this database.
-    pub fn class(&self, oid: Oid) -> Option<Class<'_>> {
+    pub(crate) fn class(&self, oid: Oid) -> Option<Class<'_>> {
         if oid < FIRST_USER_OID {
             return system_18::visible_by_oid(oid).map(Class::System);
         }
@@ -309,12 +309,12 @@ impl View {
     }
 
     /// Whether a name alone finds the object: its schema is the first of the search path that has the name.
-    pub fn is_visible(&self, class: &Class<'_>, oid: Oid) -> bool {
+    pub(crate) fn is_visible(&self, class: &Class<'_>, oid: Oid) -> bool {
         self.search_path.iter().find_map(|s| self.class_named(s, class.name())) == Some(oid)
     }
 
     /// The name that finds the object: qualified only where it must be.
-    pub fn shown_name(&self, oid: Oid) -> Option<String> {
+    pub(crate) fn shown_name(&self, oid: Oid) -> Option<String> {
         let Some(class) = self.class(oid) else {
             if let Some(table) = self.table_of_toast(oid) {
                 return Some(format!("{}.{}", toast::SCHEMA.1, toast::name(table)));
@@ -325,12 +325,12 @@ impl View {
     }
 
     /// `schema.name`
-    pub fn qualified_name(&self, class: &Class<'_>) -> String {
+    pub(crate) fn qualified_name(&self, class: &Class<'_>) -> String {
         format!("{}.{}", quote_ident(self.schema_name(class.schema()).unwrap_or_default()), quote_ident(class.name()))
     }
 
     /// Looks a possibly qualified, possibly quoted name up.
-    pub fn find(&self, text: &str) -> Option<Oid> {
+    pub(crate) fn find(&self, text: &str) -> Option<Oid> {
         let parts = split_name(text)?;
         match parts.as_slice() {
             [name] => self.search_path.iter().find_map(|s| self.class_named(s, name)),
@@ -341,7 +341,7 @@ impl View {
     }
 
     /// The constraint with an OID, and its table.
-    pub fn constraint(&self, oid: Oid) -> Option<(&RelationDescriptor, &TableDescriptor, Constraint<'_>)> {
+    pub(crate) fn constraint(&self, oid: Oid) -> Option<(&RelationDescriptor, &TableDescriptor, Constraint<'_>)> {
         let table = self.catalog.relations.get(&self.owner(oid)?).filter(|r| r.database == self.database)?;
         let table = self.shown(table);
         let descriptor = table.table()?;
@@ -349,7 +349,7 @@ impl View {
     }
 
     /// Gives expression text PostgreSQL's shape, over the columns of a table.
-    pub fn print<T>(&self, columns: &[ColumnDescriptor], pretty: bool, with: impl FnOnce(&Printer<'_>) -> T) -> T {
+    pub(crate) fn print<T>(&self, columns: &[ColumnDescriptor], pretty: bool, with: impl FnOnce(&Printer<'_>) -> T) -> T {
         let relation = |name: &str| self.find(name).and_then(|oid| self.shown_name(oid)).unwrap_or_else(|| name.to_owned());
         with(&Printer { queries: Some(&AsWritten(self)), ..Printer::new(columns, pretty, &relation) })
     }
@@ -370,7 +370,7 @@ impl View {
     }
 
     /// A column's default or generation expression as PostgreSQL prints it.
-    pub fn default_text(&self, table: &TableDescriptor, column: &ColumnDescriptor) -> Option<String> {
+    pub(crate) fn default_text(&self, table: &TableDescriptor, column: &ColumnDescriptor) -> Option<String> {
         match &column.generated {
             Some(text) => Some(self.print(&table.columns, false, |p| p.expression(text))),
             None => self.plain_default(column),
@@ -384,7 +384,7 @@ impl View {
     }
 
     /// The index on the referenced table that makes a foreign key's target unique.
-    pub fn referenced_index(&self, key: &ForeignKeyDescriptor) -> Option<&IndexDescriptor> {
+    pub(crate) fn referenced_index(&self, key: &ForeignKeyDescriptor) -> Option<&IndexDescriptor> {
         let wanted: std::collections::BTreeSet<u32> = key.referenced_columns.iter().copied().collect();
         let table = self.shown(self.catalog.relations.get(&key.referenced_table)?).table()?;
         table.all_indexes().find(|i| {

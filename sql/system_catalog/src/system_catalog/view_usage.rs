@@ -27,7 +27,7 @@ fn with_context<T>(catalog: &Arc<CatalogSnapshot>, database: Oid, work: impl FnO
 }
 
 /// The calls of extensions in a query that must be printed with a schema.
-pub fn extension_calls(view: &View, query: &str) -> ExtensionCalls {
+pub(crate) fn extension_calls(view: &View, query: &str) -> ExtensionCalls {
     let mut extensions = view.catalog.databases.get(&view.database).into_iter().flat_map(|database| &database.extensions);
     if extensions.all(|extension| view.is_in_path(extension.schema)) {
         return ExtensionCalls::default();
@@ -41,12 +41,12 @@ pub(crate) fn routine_columns(view: &View, routine: &Routine) -> Vec<(Oid, u32)>
 }
 
 /// The columns that a query names, each by relation and number.
-pub fn columns(view: &View, query: &str) -> Vec<(Oid, u32)> {
+pub(crate) fn columns(view: &View, query: &str) -> Vec<(Oid, u32)> {
     bind(&view.catalog, view.database, query).unwrap_or_default()
 }
 
 /// The primary keys, among those of `tables`, without which a query would have columns that are neither grouped nor aggregated.
-pub fn grouping_keys(view: &View, query: &str, tables: &[Oid]) -> Vec<Oid> {
+pub(crate) fn grouping_keys(view: &View, query: &str, tables: &[Oid]) -> Vec<Oid> {
     if !query.contains("GROUP BY") {
         return vec![];
     }

@@ -4,7 +4,7 @@ use super::Encoding;
 
 /// What stands at the beginning of some bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Check {
+pub(crate) enum Check {
     /// A character of so many bytes, whether there is one in the table or not.
     Character(usize),
     /// The beginning of one.
@@ -18,7 +18,7 @@ const SHIFT_TWO: u8 = 0x8e;
 const SHIFT_THREE: u8 = 0x8f;
 
 /// Bytes of the character that begins `text`, going by its first bytes alone. `text` may be shorter.
-pub fn length(encoding: Encoding, text: &[u8]) -> usize {
+pub(crate) fn length(encoding: Encoding, text: &[u8]) -> usize {
     let Some(&first) = text.first() else { return 0 };
     if first < 0x80 {
         return 1;
@@ -46,7 +46,7 @@ pub fn length(encoding: Encoding, text: &[u8]) -> usize {
 }
 
 /// Looks at the first character of `text`, which is not empty. Not for UTF-8.
-pub fn check(encoding: Encoding, text: &[u8]) -> Check {
+pub(crate) fn check(encoding: Encoding, text: &[u8]) -> Check {
     let length = length(encoding, text);
     if text[0] == 0 {
         return Check::Invalid;

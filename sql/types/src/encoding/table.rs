@@ -72,12 +72,12 @@ fn file(encoding: Encoding) -> Option<&'static str> {
 }
 
 /// Whether text of this encoding can be converted.
-pub fn exists(encoding: Encoding) -> bool {
+pub(crate) fn exists(encoding: Encoding) -> bool {
     file(encoding).is_some()
 }
 
 /// The table of an encoding. One without a table has no characters but ASCII.
-pub fn of(encoding: Encoding) -> &'static Table {
+pub(crate) fn of(encoding: Encoding) -> &'static Table {
     TABLES[usize::from(encoding.number())].get_or_init(|| {
         let mut table = Table::parse(file(encoding).unwrap_or_default());
         if encoding == Encoding::GB18030 {
@@ -124,7 +124,7 @@ impl Table {
     }
 
     /// The character of these bytes.
-    pub fn character(&self, bytes: &[u8]) -> Option<char> {
+    pub(crate) fn character(&self, bytes: &[u8]) -> Option<char> {
         let code = bytes.iter().fold(0, |code, byte| code << 8 | u32::from(*byte));
         self.characters.get(&code).copied().or_else(|| {
             let supplementary = rank(bytes)?.checked_sub(SUPPLEMENTARY_RANK)?;
@@ -133,7 +133,7 @@ impl Table {
     }
 
     /// Appends the bytes of a character beyond ASCII; `false` if it has none.
-    pub fn append(&self, character: char, out: &mut Vec<u8>) -> bool {
+    pub(crate) fn append(&self, character: char, out: &mut Vec<u8>) -> bool {
         let code = match self.codes.get(&character) {
             Some(code) => *code,
             None if character > '\u{ffff}' && self.characters.contains_key(&four_bytes(0)) => {

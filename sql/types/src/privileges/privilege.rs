@@ -57,14 +57,14 @@ impl Privileges {
     /// CONNECT
     pub const CONNECT: Privileges = Privileges(1 << 11);
     /// SET
-    pub const SET: Privileges = Privileges(1 << 12);
+    pub(crate) const SET: Privileges = Privileges(1 << 12);
     /// ALTER SYSTEM
     pub(crate) const ALTER_SYSTEM: Privileges = Privileges(1 << 13);
     /// MAINTAIN, since PostgreSQL 17. Release 15 neither shows nor reads it.
     pub const MAINTAIN: Privileges = Privileges(1 << 14);
 
     /// The letters of release 15, in PostgreSQL's order.
-    pub const LETTERS: &str = "arwdDxtXUCTcsA";
+    pub(crate) const LETTERS: &str = "arwdDxtXUCTcsA";
 
     /// All of several.
     pub const fn of(all: &[Privileges]) -> Privileges {
@@ -107,7 +107,7 @@ impl Privileges {
     }
 
     /// The letter of a single privilege.
-    pub fn letter(self) -> char {
+    pub(crate) fn letter(self) -> char {
         KNOWN[self.bit()].0
     }
 
@@ -121,7 +121,7 @@ impl Privileges {
     }
 
     /// The privilege that a letter stands for.
-    pub fn by_letter(letter: char) -> Option<Privileges> {
+    pub(crate) fn by_letter(letter: char) -> Option<Privileges> {
         KNOWN.iter().position(|known| known.0 == letter).map(|bit| Privileges(1 << bit)).filter(|one| !one.of_release().is_empty())
     }
 
@@ -231,7 +231,7 @@ impl ObjectKind {
     }
 
     /// What the owner may do with a new one.
-    pub const fn of_owner(self) -> Privileges {
+    pub(crate) const fn of_owner(self) -> Privileges {
         match self {
             ObjectKind::Column => Privileges::NONE,
             other => other.all(),

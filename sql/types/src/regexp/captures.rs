@@ -61,7 +61,7 @@ impl Part {
         }
     }
 
-    pub fn of_group(group: &Rc<Group>) -> Part {
+    pub(crate) fn of_group(group: &Rc<Group>) -> Part {
         let branches = deeper(|| group.branches.iter().map(|branch| Part::of_branch(branch)).collect::<Vec<Part>>());
         let is_plain = branches.iter().all(|branch| matches!(branch.kind, Kind::Plain) && branch.number.is_none());
         let kind = if is_plain { Kind::Plain } else { Kind::Alternatives(branches) };

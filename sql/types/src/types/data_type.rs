@@ -33,7 +33,7 @@ pub struct TypeInfo {
     /// `typcollation`
     pub collation: u32,
     /// Prefix of `typinput` (`…in`), `typoutput` (`…out`), `typreceive` (`…recv`) and `typsend` (`…send`).
-    pub io_prefix: &'static str,
+    pub(crate) io_prefix: &'static str,
 }
 
 impl From<&Row> for TypeInfo {

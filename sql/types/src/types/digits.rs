@@ -6,7 +6,7 @@ const ROOM: usize = 64;
 pub(crate) const PLACES_MAX: u32 = 40;
 
 /// The text of a number.
-pub struct Digits {
+pub(crate) struct Digits {
     buffer: [u8; ROOM],
     start: usize,
 }
@@ -47,12 +47,12 @@ impl Digits {
 }
 
 /// Appends an integer.
-pub fn push_integer(out: &mut String, n: i64) {
+pub(crate) fn push_integer(out: &mut String, n: i64) {
     out.push_str(Digits::new(n < 0, n.unsigned_abs(), 0).as_str());
 }
 
 /// Appends a number with at least `width` digits, 20 at most.
-pub fn push_padded(out: &mut String, n: u64, width: usize) {
+pub(crate) fn push_padded(out: &mut String, n: u64, width: usize) {
     let mut digits = Digits::new(false, n, 0);
     // The buffer is full of zeros.
     digits.start = digits.start.min(ROOM - width.min(20));

@@ -34,13 +34,13 @@ impl Position {
         (step > 0).then(|| Position::from_number(low + step))
     }
     /// As bytes that sort as positions do; those of a label that was there from the beginning are one or two.
-    pub fn to_bytes(self) -> Vec<u8> {
+    pub(crate) fn to_bytes(self) -> Vec<u8> {
         let bytes = self.number().to_be_bytes();
         let end = bytes.iter().rposition(|b| *b != 0).map_or(0, |last| last + 1);
         bytes[..end].to_vec()
     }
     /// The position of [`Position::to_bytes`].
-    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
+    pub(crate) fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let mut all = [0; 16];
         all.get_mut(..bytes.len())?.copy_from_slice(bytes);
         Some(Position::from_number(u128::from_be_bytes(all)))
@@ -81,7 +81,7 @@ pub(super) fn write(ty: DataType, position: Position, out: &mut String) {
 }
 
 /// The label at a position.
-pub fn label(labels: &[Label], position: Position) -> Option<&Label> {
+pub(crate) fn label(labels: &[Label], position: Position) -> Option<&Label> {
     labels.binary_search_by_key(&position, |label| label.position).ok().map(|at| &labels[at])
 }
 

@@ -199,7 +199,7 @@ pub(crate) fn to_f32(value: f64) -> Result<f32> {
 }
 
 /// `float8` → integer, rounding half to even; `22003` out of range.
-pub fn to_integer<T: TryFrom<i64>>(value: f64, ty: &str) -> Result<T> {
+pub(crate) fn to_integer<T: TryFrom<i64>>(value: f64, ty: &str) -> Result<T> {
     let rounded = value.round_ties_even();
     // 2^63 itself is out of range, -2^63 is not.
     let fits = (-9_223_372_036_854_775_808.0..9_223_372_036_854_775_808.0).contains(&rounded);

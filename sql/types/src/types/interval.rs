@@ -42,7 +42,7 @@ pub(crate) const FULL_RANGE: i32 = 0x7FFF;
 pub(crate) const FULL_PRECISION: i32 = 0xFFFF;
 
 /// The field restrictions SQL can write after `interval`, with their bits.
-pub const RANGES: &[(&str, i32)] = &[
+pub(crate) const RANGES: &[(&str, i32)] = &[
     ("year", YEAR),
     ("month", MONTH),
     ("day", DAY),
@@ -113,9 +113,9 @@ pub(crate) fn out_of_range() -> SqlError {
 
 impl Interval {
     /// `infinity`
-    pub const INFINITY: Interval = Interval { months: i32::MAX, days: i32::MAX, micros: i64::MAX };
+    pub(crate) const INFINITY: Interval = Interval { months: i32::MAX, days: i32::MAX, micros: i64::MAX };
     /// `-infinity`
-    pub const NEG_INFINITY: Interval = Interval { months: i32::MIN, days: i32::MIN, micros: i64::MIN };
+    pub(crate) const NEG_INFINITY: Interval = Interval { months: i32::MIN, days: i32::MIN, micros: i64::MIN };
 
     /// The infinite interval with this sign.
     pub fn infinite(is_positive: bool) -> Interval {
@@ -128,7 +128,7 @@ impl Interval {
     }
 
     /// Whether it is longer than zero.
-    pub fn is_positive(&self) -> bool {
+    pub(crate) fn is_positive(&self) -> bool {
         self.span() > 0
     }
 

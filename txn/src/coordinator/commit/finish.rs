@@ -27,17 +27,17 @@ const UNPACED_PORTIONS: usize = 16;
 /// Where an attempt has laid intents.
 #[derive(Default)]
 pub(in crate::coordinator) struct Written {
-    pub keys: Vec<Key>,
+    pub(crate) keys: Vec<Key>,
     /// These are many, and ascend.
-    pub many: bool,
+    pub(crate) many: bool,
     /// The anchor may be no written key, so only the record tells of the commit.
-    pub is_detached: bool,
+    pub(crate) is_detached: bool,
     /// The spans that a bulk load has written.
-    pub spans: Vec<Span>,
+    pub(crate) spans: Vec<Span>,
     /// Portions of a bulk load that may still be on their way.
-    pub under_way: Vec<UnderWay>,
+    pub(crate) under_way: Vec<UnderWay>,
     /// Other writers probably wait for the anchor's row, so the commit is reported there before any intent is resolved (H1).
-    pub hands_over: bool,
+    pub(crate) hands_over: bool,
 }
 
 impl Txn {

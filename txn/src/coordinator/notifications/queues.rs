@@ -28,7 +28,7 @@ const QUEUE_BYTES_MAX: usize = 256 << 20;
 
 /// A part of the notifications that a transaction has for one gateway. A part is sent when the one before it is acknowledged.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Announcement {
+pub(crate) struct Announcement {
     pub id: AttemptId,
     /// Counts from 0.
     pub part: u32,
@@ -39,7 +39,7 @@ pub struct Announcement {
 
 /// What became of an announced transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Outcome {
+pub(crate) enum Outcome {
     /// At this timestamp, which is past.
     Committed(Timestamp),
     Aborted,
@@ -79,7 +79,7 @@ struct Channel<S> {
 
 /// `S` is a subscription.
 #[derive(Debug)]
-pub struct Queues<S> {
+pub(crate) struct Queues<S> {
     inboxes: BTreeMap<u64, Arc<Inbox>>,
     next_listener: u64,
     /// Only channels with listeners.

@@ -10,7 +10,7 @@ use meridian_storage::Key;
 use serde::{Deserialize, Serialize};
 
 /// How far a lease reaches beyond the read that renewed it. Two round trips between continents fit in. All nodes must agree on it.
-pub const LEASE: Duration = Duration::from_millis(800);
+pub(crate) const LEASE: Duration = Duration::from_millis(800);
 
 /// The value of a live member's row.
 pub(crate) const LIVE: Bytes = Bytes::from_static(b"live");
@@ -27,12 +27,12 @@ pub struct Member {
 
 impl Member {
     /// The key of its row.
-    pub fn key(self, watched: &Key) -> Key {
+    pub(crate) fn key(self, watched: &Key) -> Key {
         [&watched[..], &[1], &self.node.0.to_be_bytes(), &self.epoch.to_be_bytes()].concat().into()
     }
 
     /// The member whose row this is.
-    pub fn of_key(watched: &Key, key: &[u8]) -> Option<Member> {
+    pub(crate) fn of_key(watched: &Key, key: &[u8]) -> Option<Member> {
         let (node, epoch) = key.strip_prefix(&watched[..])?.strip_prefix(&[1])?.split_first_chunk::<4>()?;
         Some(Member { node: NodeId(u32::from_be_bytes(*node)), epoch: u64::from_be_bytes(epoch.try_into().ok()?) })
     }
@@ -45,7 +45,7 @@ pub(crate) fn switch_key(watched: &Key) -> Key {
 
 /// This gateway's lease at one moment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Lease {
+pub(crate) struct Lease {
     /// The epoch in which the gateway serves, if it does.
     pub epoch: Option<u64>,
     /// The lease reaches that moment.
@@ -77,7 +77,7 @@ pub enum Stage {
 
 /// The watched key as this gateway has read it.
 #[derive(Clone, Debug)]
-pub struct Cached {
+pub(crate) struct Cached {
     pub value: Bytes,
     /// The first and the last timestamp at which it was read with this value.
     pub since: Timestamp,
@@ -85,7 +85,7 @@ pub struct Cached {
 }
 
 #[derive(Debug, Default)]
-pub struct Members {
+pub(crate) struct Members {
     /// This gateway, and the key of its row.
     own: Option<(Member, Key)>,
     pub stage: Stage,

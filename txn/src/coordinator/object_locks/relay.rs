@@ -42,7 +42,7 @@ pub(super) struct Rows {
 }
 
 impl Rows {
-    pub fn new(by_member: BTreeMap<Member, bool>) -> Arc<Self> {
+    pub(crate) fn new(by_member: BTreeMap<Member, bool>) -> Arc<Self> {
         let mut bytes = Vec::new();
         for (member, is_live) in &by_member {
             bytes.extend(member.node.0.to_be_bytes().into_iter().chain(member.epoch.to_be_bytes()).chain([u8::from(*is_live)]));

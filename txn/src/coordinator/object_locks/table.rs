@@ -49,7 +49,7 @@ pub struct Update {
 
 /// A holder that a request waits for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Blocker {
+pub(crate) struct Blocker {
     pub holder: AttemptId,
     pub session: SessionId,
     pub object: Key,
@@ -61,7 +61,7 @@ pub struct Blocker {
 
 /// How a request stands at one gateway.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Progress {
+pub(crate) enum Progress {
     /// Granted, or ready if it is passive. Conflicting locks were last released at this timestamp.
     Granted(Timestamp),
     /// Not yet.
@@ -70,7 +70,7 @@ pub enum Progress {
 
 /// What has happened since [`LockTable::take_events`].
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Events {
+pub(crate) struct Events {
     /// A request may have made progress.
     pub waiters: bool,
     /// An announced write of the watched key is over.
@@ -86,7 +86,7 @@ enum Stage {
 }
 
 #[derive(Debug, Default)]
-pub struct Holder {
+pub(crate) struct Holder {
     pub session: SessionId,
     pub epoch: u64,
     pub sequence: u64,
@@ -120,7 +120,7 @@ struct Object {
 }
 
 #[derive(Debug, Default)]
-pub struct LockTable {
+pub(crate) struct LockTable {
     objects: FxHashMap<Key, Object>,
     holders: FxHashMap<AttemptId, Holder>,
     /// Any lock may have been held until then.

@@ -60,24 +60,24 @@ pub struct Budget {
 
 impl Budget {
     /// A budget that lends, and the one that borrows from it.
-    pub fn pair() -> (Budget, Budget) {
+    pub(crate) fn pair() -> (Budget, Budget) {
         let (lender, borrower) = (Arc::<Share>::default(), Arc::<Share>::default());
         let lends = Budget { own: lender.clone(), neighbour: Neighbour::Borrower(borrower.clone()), ..Budget::default() };
         (lends, Budget { own: borrower, neighbour: Neighbour::Lender(lender), ..Budget::default() })
     }
 
     /// Sets the size of its own share.
-    pub fn set(&self, bytes: usize) {
+    pub(crate) fn set(&self, bytes: usize) {
         self.own.size.store(bytes, Ordering::Relaxed);
     }
 
     /// The size of its own share.
-    pub fn share(&self) -> usize {
+    pub(crate) fn share(&self) -> usize {
         self.own.size()
     }
 
     /// Bytes used, and allowed at present.
-    pub fn usage(&self) -> (usize, usize) {
+    pub(crate) fn usage(&self) -> (usize, usize) {
         (self.own.used(), self.limit())
     }
 
@@ -90,7 +90,7 @@ impl Budget {
     }
 
     /// Takes memory, if there is so much.
-    pub fn take(&self, bytes: usize) -> bool {
+    pub(crate) fn take(&self, bytes: usize) -> bool {
         let before = self.own.used.fetch_add(bytes, Ordering::Relaxed);
         let fits = before + bytes <= self.limit();
         if !fits {
@@ -107,12 +107,12 @@ impl Budget {
     }
 
     /// The hits of all caches.
-    pub fn hits(&self) -> u64 {
+    pub(crate) fn hits(&self) -> u64 {
         self.hits.load(Ordering::Relaxed)
     }
 
     /// Gives memory back.
-    pub fn give(&self, bytes: usize) {
+    pub(crate) fn give(&self, bytes: usize) {
         self.own.used.fetch_sub(bytes, Ordering::Relaxed);
     }
 }

@@ -32,7 +32,7 @@ const UNREAD_MAX: u8 = 30;
 
 /// What columns give up when memory is short, from the least loss to the greatest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Spare {
+pub(crate) enum Spare {
     /// Stretches that were not read between two calls of [`Columns::sweep`].
     Unread,
     /// The rows that blocks keep beside their columns.
@@ -76,13 +76,13 @@ pub enum Known {
 
 /// A part of a scan's span.
 #[derive(Debug)]
-pub struct Piece {
+pub(crate) struct Piece {
     pub span: Span,
     pub known: Known,
 }
 
 /// The pieces of a scan that ends at `end` instead.
-pub fn up_to(mut pieces: Vec<Piece>, end: &Key) -> Vec<Piece> {
+pub(crate) fn up_to(mut pieces: Vec<Piece>, end: &Key) -> Vec<Piece> {
     pieces.retain(|piece| piece.span.start < *end);
     if let Some(last) = pieces.last_mut().filter(|last| last.span.end > *end) {
         last.span.end = end.clone();
@@ -107,13 +107,13 @@ pub struct Columns {
 
 impl Columns {
     /// Nothing, yet.
-    pub fn new(budget: Arc<Budget>) -> Self {
+    pub(crate) fn new(budget: Arc<Budget>) -> Self {
         Columns { stretches: BTreeMap::new(), claims: Vec::new(), next: 0, bytes: 0, budget }
     }
 
     /// The pieces of `span` in order, for a reader at `at` who holds the mutex, has met no write latch in `span`, and has raised the timestamp cache. They may end
     /// before the span does.
-    pub fn plan(&mut self, span: &Span, at: Timestamp) -> Vec<Piece> {
+    pub(crate) fn plan(&mut self, span: &Span, at: Timestamp) -> Vec<Piece> {
         let mut pieces = self.pieces(span, at);
         for piece in &mut pieces {
             if let Known::New(number) = &mut piece.known {
@@ -169,7 +169,7 @@ impl Columns {
     }
 
     /// Notes that a stretch was read.
-    pub fn note(&mut self, span: Span) {
+    pub(crate) fn note(&mut self, span: Span) {
         self.add(span, None);
     }
 
@@ -195,7 +195,7 @@ impl Columns {
     }
 
     /// Keeps what was packed of the stretch that begins at `start`, if it is still the one with this number.
-    pub fn keep(&mut self, start: &Key, number: u64, packed: Packed) {
+    pub(crate) fn keep(&mut self, start: &Key, number: u64, packed: Packed) {
         let Some(mut stretch) = self.remove(start) else { return };
         if stretch.number == number {
             stretch.packed = Some(packed);
@@ -207,7 +207,7 @@ impl Columns {
     }
 
     /// `keys` and what lies in `span` is about to change.
-    pub fn forget(&mut self, keys: &[Key], span: Option<&Span>) {
+    pub(crate) fn forget(&mut self, keys: &[Key], span: Option<&Span>) {
         self.claims
             .retain(|(_, claimed)| !keys.iter().any(|key| claimed.contains(key)) && !span.is_some_and(|span| span.overlaps(claimed)));
         if self.stretches.is_empty() {
@@ -230,7 +230,7 @@ impl Columns {
     }
 
     /// Ascending keys that cut `span` between stretches into `parts` parts with as many of them, if it has enough.
-    pub fn cuts(&self, span: &Span, parts: usize) -> Option<Vec<Key>> {
+    pub(crate) fn cuts(&self, span: &Span, parts: usize) -> Option<Vec<Key>> {
         if span.is_empty() {
             return None;
         }
@@ -239,7 +239,7 @@ impl Columns {
     }
 
     /// Where to cut a span near `key` so that no stretch is cut.
-    pub fn boundary(&self, key: Key) -> Key {
+    pub(crate) fn boundary(&self, key: Key) -> Key {
         match self.stretches.range::<Key, _>(..=&key).next_back() {
             Some((start, stretch)) if stretch.end > key => start.clone(),
             _ => key,
@@ -247,14 +247,14 @@ impl Columns {
     }
 
     /// Forgets what nobody has read for long, and claims of scans that never began.
-    pub fn sweep(&mut self) {
+    pub(crate) fn sweep(&mut self) {
         self.claims.clear();
         self.stretches.values_mut().for_each(|stretch| stretch.unread += 1);
         self.remove_until(0, |stretch| stretch.unread > UNREAD_MAX);
     }
 
     /// Gives up this kind of memory, until the columns of all ranges take no more than `enough` bytes.
-    pub fn shed(&mut self, spare: Spare, enough: usize) {
+    pub(crate) fn shed(&mut self, spare: Spare, enough: usize) {
         match spare {
             Spare::Unread => self.remove_until(enough, |stretch| stretch.unread > 1),
             Spare::Rows => self.make_lean(enough),

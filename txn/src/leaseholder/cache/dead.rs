@@ -18,7 +18,7 @@ use crate::leaseholder::dead_runs::{DeadRun, Skip};
 /// At least this many dead rows must stand in front of a live one to be noted.
 pub(crate) const DEAD_MIN: usize = 4;
 /// Spans of a range; with more, the shorter half is forgotten.
-pub const SPANS_MAX: usize = 512;
+pub(crate) const SPANS_MAX: usize = 512;
 /// The most runs that one scan steps over. Spans that touch are one run.
 const SKIPPED_MAX: usize = 32;
 /// A span joins a younger neighbour if it has at most so many rows, and so many more for each millisecond of the neighbour's age. That bounds what a
@@ -43,7 +43,7 @@ impl Dead {
 
 /// Those of one range, by their first key.
 #[derive(Debug)]
-pub struct DeadSpans {
+pub(crate) struct DeadSpans {
     spans: BTreeMap<Key, Dead>,
     spans_max: usize,
 }

@@ -60,7 +60,7 @@ impl Load {
 
 /// The gaps of one range.
 #[derive(Debug)]
-pub struct Gaps {
+pub(crate) struct Gaps {
     /// They do not overlap.
     by_end: BTreeMap<Key, Gap>,
     loads: Vec<Load>,
@@ -71,7 +71,7 @@ pub struct Gaps {
 }
 
 /// The first key in `span` that has a version or an intent; the span's end if there is none.
-pub fn read_end(reader: &dyn Reader, span: &Span) -> Result<Key, StorageError> {
+pub(crate) fn read_end(reader: &dyn Reader, span: &Span) -> Result<Key, StorageError> {
     let mut end = span.end.clone();
     mvcc::scan(reader, span, Timestamp::MAX, Direction::Forward, &mut |key, _| {
         end = Key::copy_from_slice(key);

@@ -50,7 +50,7 @@ pub(super) const FREED_HERE_BYTES: usize = 256 << 10;
 
 /// The memory of all caches of a node.
 #[derive(Clone, Debug)]
-pub struct Memory {
+pub(crate) struct Memory {
     /// Memory for rows and runs.
     pub rows: Arc<Budget>,
     /// Memory for columns.
@@ -78,11 +78,11 @@ pub enum Known {
 }
 
 /// A newest version as it is known for a landing: timestamp and writer of a live row, or `None` where there is no version. No intent either way.
-pub type Newest = Option<(Timestamp, AttemptId)>;
+pub(crate) type Newest = Option<(Timestamp, AttemptId)>;
 
 /// What is known of one range.
 #[derive(Debug)]
-pub struct Cache {
+pub(crate) struct Cache {
     pub rows: RowCache,
     pub runs: Runs,
     pub gaps: Gaps,

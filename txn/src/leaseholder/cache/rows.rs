@@ -103,7 +103,7 @@ pub struct Ticket {
 
 /// The rows kept of one range.
 #[derive(Debug)]
-pub struct RowCache {
+pub(crate) struct RowCache {
     /// None before the first read.
     segments: Vec<Segment>,
     /// Keys without any version.

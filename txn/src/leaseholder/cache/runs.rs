@@ -141,7 +141,7 @@ fn head(key: &[u8]) -> u64 {
 
 /// What was read for a run.
 #[derive(Debug)]
-pub struct Loaded {
+pub(crate) struct Loaded {
     rows: Rows,
     end: Key,
 }
@@ -156,7 +156,7 @@ impl Loaded {
 
 /// Reads the rows of a run: the newest versions from the start of `span` on, up to the first intent. Those are looked for last, and only among the rows: what
 /// is laid or resolved meanwhile is latched, and all of `span` may hold the remains of a million. An error or a cache miss ends the run early.
-pub fn read(reader: &dyn Reader, span: &Span) -> Result<Loaded, StorageError> {
+pub(crate) fn read(reader: &dyn Reader, span: &Span) -> Result<Loaded, StorageError> {
     let (mut rows, mut bytes, mut end, mut visits) = (Rows::default(), Vec::with_capacity(BYTES_MAX), span.end.clone(), 0);
     let scanned = mvcc::scan(reader, span, Timestamp::MAX, Direction::Forward, &mut |key, version| {
         visits += 1;
@@ -188,7 +188,7 @@ pub fn read(reader: &dyn Reader, span: &Span) -> Result<Loaded, StorageError> {
 
 /// Rows of one scan, out of a few runs.
 #[derive(Debug)]
-pub struct Kept {
+pub(crate) struct Kept {
     parts: SmallVec<[(Arc<Rows>, Range<usize>); 1]>,
     /// The newest version looked at, of the dead too.
     pub newest: Timestamp,
@@ -301,7 +301,7 @@ pub struct Runs {
 
 impl Runs {
     /// None, yet.
-    pub fn new(budget: Arc<Budget>) -> Self {
+    pub(crate) fn new(budget: Arc<Budget>) -> Self {
         let (runs, loads) = (BTreeMap::new(), Vec::new());
         Runs { runs, loads, next_load: 0, hand: None, credit: 0, unpaid: 0, hits: 0, round: 0, bytes: 0, budget }
     }
@@ -313,7 +313,7 @@ impl Runs {
     }
 
     /// Whether a run covers `key`.
-    pub fn contains(&mut self, key: &Key) -> bool {
+    pub(crate) fn contains(&mut self, key: &Key) -> bool {
         self.run_of(key).is_some()
     }
 
@@ -324,7 +324,7 @@ impl Runs {
     }
 
     /// The newest version of `key`, if it is known, alive, and at or below `at`. The caller holds the mutex, and nobody a write latch there.
-    pub fn get(&mut self, key: &Key, at: Timestamp) -> Option<Version> {
+    pub(crate) fn get(&mut self, key: &Key, at: Timestamp) -> Option<Version> {
         let round = self.round;
         let run = self.run_of(key)?;
         let VersionRef { ts, writer, value } = run.find(key).filter(|version| version.ts <= at)?;
@@ -335,13 +335,13 @@ impl Runs {
     }
 
     /// Timestamp and writer of the same, whenever it was written.
-    pub fn newest(&mut self, key: &Key) -> Option<(Timestamp, AttemptId)> {
+    pub(crate) fn newest(&mut self, key: &Key) -> Option<(Timestamp, AttemptId)> {
         let VersionRef { ts, writer, .. } = self.run_of(key)?.find(key)?;
         Some((ts, writer))
     }
 
     /// The rows of `span`, if all are known and all that was written there lies at or below `at`. `Err`: from where on a run is missing, if one would help.
-    pub fn scan(&mut self, span: &Span, at: Timestamp) -> Result<Kept, Option<Key>> {
+    pub(crate) fn scan(&mut self, span: &Span, at: Timestamp) -> Result<Kept, Option<Key>> {
         let mut kept = Kept { parts: SmallVec::new(), newest: Timestamp::ZERO };
         let (mut from, round) = (span.start.clone(), self.round);
         while from < span.end {
@@ -367,7 +367,7 @@ impl Runs {
     }
 
     /// The part of `span` that has its first `count` rows in `direction`, if one run knows of so many. [`Runs::scan`] says whether they are current.
-    pub fn first_rows(&self, span: &Span, direction: Direction, count: usize) -> Option<Span> {
+    pub(crate) fn first_rows(&self, span: &Span, direction: Direction, count: usize) -> Option<Span> {
         let (start, end) = (Start::from(&span.start), Start::from(&span.end));
         let (_, run) = match direction {
             Direction::Forward => self.runs.range(..=&start).next_back().filter(|(_, run)| run.end > start)?,
@@ -382,7 +382,7 @@ impl Runs {
     }
 
     /// A run from `start` on is wanted, of a range that ends at `end`: what to read for it, if it may be. [`Runs::finish`] must follow.
-    pub fn begin(&mut self, start: &Key, end: &Key, latches: &Latches) -> Option<(u64, Span)> {
+    pub(crate) fn begin(&mut self, start: &Key, end: &Key, latches: &Latches) -> Option<(u64, Span)> {
         if self.loads.len() >= LOADS_MAX || self.run_of(start).is_some() || !self.is_worth() {
             return None;
         }
@@ -402,7 +402,7 @@ impl Runs {
     }
 
     /// Keeps what was read for a load, as far as it has not changed meanwhile.
-    pub fn finish(&mut self, id: u64, loaded: Option<Loaded>) {
+    pub(crate) fn finish(&mut self, id: u64, loaded: Option<Loaded>) {
         let Some(at) = self.loads.iter().position(|load| load.id == id) else { return };
         let Load { span, except, .. } = self.loads.swap_remove(at);
         let Some(Loaded { rows, end }) = loaded else { return };
@@ -420,7 +420,7 @@ impl Runs {
     }
 
     /// `keys` and what lies in `span` is about to change.
-    pub fn forget(&mut self, keys: &[Key], span: Option<&Span>) {
+    pub(crate) fn forget(&mut self, keys: &[Key], span: Option<&Span>) {
         for load in &mut self.loads {
             load.except.extend(keys.iter().filter(|key| load.span.contains(key)).cloned());
             span.into_iter().for_each(|span| load.cut(span));
@@ -446,7 +446,7 @@ impl Runs {
     }
 
     /// Forgets everything.
-    pub fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         let runs = std::mem::take(&mut self.runs);
         if self.bytes > FREED_HERE_BYTES {
             heavy::free(runs);
@@ -456,12 +456,12 @@ impl Runs {
     }
 
     /// Hits since this was last asked, and bytes taken.
-    pub fn sweep(&mut self) -> (u64, usize) {
+    pub(crate) fn sweep(&mut self) -> (u64, usize) {
         (std::mem::take(&mut self.hits), self.bytes)
     }
 
     /// Begins a round.
-    pub fn age(&mut self) {
+    pub(crate) fn age(&mut self) {
         self.round = self.round.wrapping_add(1);
     }
 

@@ -174,7 +174,7 @@ impl RelationDescriptor {
 
 impl ByRow {
     /// Reads off the table which columns decide.
-    pub fn settle(&mut self, table: &TableDescriptor) {
+    pub(crate) fn settle(&mut self, table: &TableDescriptor) {
         self.decided_by = match table.column(self.column).and_then(|column| column.generated.as_deref()) {
             Some(text) => columns_used(text, &table.columns),
             None => vec![self.column],

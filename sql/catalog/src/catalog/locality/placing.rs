@@ -49,7 +49,7 @@ pub struct Placing {
 
 impl Placing {
     /// An object has changed.
-    pub fn note(&mut self, kind: Kind, oid: Oid, then: &CatalogSnapshot, now: &CatalogSnapshot) {
+    pub(crate) fn note(&mut self, kind: Kind, oid: Oid, then: &CatalogSnapshot, now: &CatalogSnapshot) {
         match kind {
             Kind::Relation => {
                 let relation = now.relations.get(&oid).or_else(|| then.relations.get(&oid));
@@ -87,7 +87,7 @@ impl Placing {
     }
 
     /// Before a table has its first row, its ranges must be where that may be ([`meridian_txn::prepare`]). One that has rows already moves with them.
-    pub async fn prepare(&mut self, now: &CatalogSnapshot, kv: &Kv, txn: &mut Txn) -> Result<()> {
+    pub(crate) async fn prepare(&mut self, now: &CatalogSnapshot, kv: &Kv, txn: &mut Txn) -> Result<()> {
         let (before, mut after) = self.wished(now);
         for (database, _) in self.areas.iter().filter(|(_, is_used)| **is_used) {
             after.extend(areas::new_wishes(*database, now, txn).await?);
@@ -132,7 +132,7 @@ impl Placing {
     }
 
     /// Writes what has changed. `garbage`: what the transaction has left behind.
-    pub async fn flush(&mut self, now: &CatalogSnapshot, garbage: &[Garbage], txn: &mut Txn) -> Result<()> {
+    pub(crate) async fn flush(&mut self, now: &CatalogSnapshot, garbage: &[Garbage], txn: &mut Txn) -> Result<()> {
         let (before, after) = self.wished(now);
         for (database, is_used) in std::mem::take(self).areas {
             areas::update(database, is_used, now, txn).await?;
@@ -152,7 +152,7 @@ impl Placing {
     }
 
     /// What was left under a storage id, or of one index there, is gone: nothing is wished for it any more.
-    pub async fn forget(storage: Oid, index: Option<u32>, txn: &mut Txn) -> Result<()> {
+    pub(crate) async fn forget(storage: Oid, index: Option<u32>, txn: &mut Txn) -> Result<()> {
         let mut rest = Some(match index {
             None => Span::prefix(span_config_key(&table_prefix(storage))),
             Some(index) => {

@@ -195,7 +195,7 @@ impl Partitioned {
     }
 
     /// The numbers that a row may come to have which is written to a partition by name: those below it, and those of rows that find no place below it.
-    pub fn accepted(&self, relation: Oid) -> Vec<i32> {
+    pub(crate) fn accepted(&self, relation: Oid) -> Vec<i32> {
         let Some(part) = self.part(relation) else { return vec![] };
         let mut numbers = part.numbers();
         let below = |level: &Option<Oid>| level.is_some_and(|id| self.path(id).iter().any(|(_, above)| above.relation == relation));

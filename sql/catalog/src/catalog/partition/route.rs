@@ -361,7 +361,7 @@ pub(super) mod tests {
     use super::*;
 
     /// A column with nothing but number, name and type.
-    pub fn column(id: u32, name: &str, ty: DataType) -> ColumnDescriptor {
+    pub(crate) fn column(id: u32, name: &str, ty: DataType) -> ColumnDescriptor {
         ColumnDescriptor {
             id,
             name: name.into(),
@@ -380,7 +380,7 @@ pub(super) mod tests {
     }
 
     /// A value of a bound.
-    pub fn value(text: &str) -> RangeBound {
+    pub(crate) fn value(text: &str) -> RangeBound {
         RangeBound::Value(text.into())
     }
 

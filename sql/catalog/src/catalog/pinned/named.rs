@@ -192,7 +192,7 @@ impl Naming<'_> {
 }
 
 /// The first of `name_1`, `name_2`, … that is not taken. A long name is cut, so that the number survives as part of an identifier.
-pub fn numbered(name: &str, is_taken: impl Fn(&str) -> bool) -> String {
+pub(crate) fn numbered(name: &str, is_taken: impl Fn(&str) -> bool) -> String {
     let mut candidates = (1..).map(|number: u32| crate::catalog::names::object_name(name, "", &number.to_string()));
     candidates.find(|candidate| !is_taken(candidate)).unwrap_or_default()
 }

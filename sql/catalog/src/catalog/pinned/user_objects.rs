@@ -105,7 +105,7 @@ pub fn unwrap(expr: &Expr) -> Option<(&Expr, Vec<Pin>)> {
 }
 
 /// Replaces a wrapped expression by ordinary SQL. A user's operator becomes `OPERATOR(symbol)`, with its schema if it is not visible.
-pub fn show(expr: &mut Expr) {
+pub(crate) fn show(expr: &mut Expr) {
     let Some((inner, pins)) = unwrap(expr) else { return };
     let name = |pin: &Pin| if let Pin::Operator(oid) = pin { own::seen()?.operator_name(*oid) } else { None };
     let operators = Operators(pins.iter().filter_map(name).collect());

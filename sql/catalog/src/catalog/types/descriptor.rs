@@ -118,7 +118,7 @@ impl TypeDescriptor {
         }
     }
     /// Its name, and that of the multirange type that comes with a range type.
-    pub fn names(&self) -> impl Iterator<Item = (&str, DataType)> {
+    pub(crate) fn names(&self) -> impl Iterator<Item = (&str, DataType)> {
         let multirange = match &self.kind {
             TypeKind::Range(range) => self.ty.multirange_of().map(|ty| (range.multirange.as_str(), ty)),
             _ => None,

@@ -171,7 +171,7 @@ pub fn is_read_by_settings(ty: DataType) -> bool {
 }
 
 /// Rewrites syntax that was bound, and whose `literals` were read as these values, in the unpinned form.
-pub fn store(tree: &mut impl VisitMut, literals: &[TypedLiteral]) {
+pub(crate) fn store(tree: &mut impl VisitMut, literals: &[TypedLiteral]) {
     Literals::new(literals, neutral_session(), false).rewrite(tree);
 }
 
@@ -334,7 +334,7 @@ fn parenthesised(expr: &Expr) -> Box<Expr> {
 }
 
 /// Gives stored syntax the present names of types, labels and fields.
-pub fn show(tree: &mut impl VisitMut) {
+pub(crate) fn show(tree: &mut impl VisitMut) {
     show_with(tree, &|value, ty| to_text(value, ty, neutral_session()));
 }
 

@@ -38,7 +38,7 @@ const M_DEFAULT: f64 = 16.0;
 const EF_CONSTRUCTION_DEFAULT: f64 = 64.0;
 
 /// The operator classes of the two access methods.
-pub const CLASSES: [Class; 16] = [
+pub(crate) const CLASSES: [Class; 16] = [
     of_vectors("hnsw", "vector_l2_ops", &["vector"]),
     of_vectors("hnsw", "vector_ip_ops", &["vector"]),
     of_vectors("hnsw", "vector_cosine_ops", &["vector"]),

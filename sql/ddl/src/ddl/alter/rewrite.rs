@@ -70,7 +70,7 @@ impl DdlRun<'_> {
     }
 
     /// After a rewrite: the table takes over columns, indexes and storage of the copy, and keeps its names and references.
-    pub fn adopt(&mut self, table: Oid, scratch: Oid) -> Result<()> {
+    pub(crate) fn adopt(&mut self, table: Oid, scratch: Oid) -> Result<()> {
         let copy = self.current(scratch)?;
         let mut relation = self.current(table)?;
         let (RelationKind::Table(own), RelationKind::Table(new)) = (&mut relation.kind, copy.kind) else {

@@ -15,10 +15,10 @@ use crate::grammar::walk;
 
 /// A trigger that depends on something.
 pub(in crate::ddl) struct DependentTrigger {
-    pub relation: Oid,
-    pub id: Oid,
+    pub(crate) relation: Oid,
+    pub(crate) id: Oid,
     /// What messages call it.
-    pub shown: String,
+    pub(crate) shown: String,
 }
 
 impl DdlRun<'_> {

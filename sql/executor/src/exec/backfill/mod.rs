@@ -47,7 +47,7 @@ use crate::plan::node::{Derived, Extent, Node, OutputColumn, Plan, RowChecks, Sc
 use crate::types::Datum;
 
 /// Where all rows of a table are that is not co-located.
-pub fn table_span(table: &RelationDescriptor) -> Result<Span> {
+pub(crate) fn table_span(table: &RelationDescriptor) -> Result<Span> {
     let descriptor = table_of(table)?;
     Ok(Span::prefix(IndexLayout::new(descriptor, &descriptor.primary)?.prefix_without_shard().to_vec()))
 }

@@ -59,7 +59,7 @@ pub struct EntrySorter {
 
 impl EntrySorter {
     /// For an index whose keys begin with `prefix` bytes that are the same.
-    pub fn new(prefix: usize, cx: &ExecContext<'_>) -> Self {
+    pub(crate) fn new(prefix: usize, cx: &ExecContext<'_>) -> Self {
         Self::with_memory(prefix, cx.memory.reservation(), cx.spill.clone())
     }
 

@@ -45,7 +45,7 @@ fn wrong_object(oid: Oid, expected: &str, cx: &ExecContext<'_>) -> SqlError {
 }
 
 /// A call of `meridian_check()` that is under way.
-pub struct TableFindings {
+pub(crate) struct TableFindings {
     check: Check,
     reports_progress: bool,
     steps: u64,

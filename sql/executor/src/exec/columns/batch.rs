@@ -17,7 +17,7 @@ const SPARSE: usize = 4;
 
 /// A column and the rows of it that are shown.
 #[derive(Clone, Debug)]
-pub struct Slot {
+pub(crate) struct Slot {
     /// The column.
     pub column: Arc<Column>,
     /// Which rows.
@@ -53,16 +53,16 @@ impl Slot {
 #[derive(Clone, Debug, Default)]
 pub struct ColumnBatch {
     /// How many rows.
-    pub len: usize,
+    pub(crate) len: usize,
     /// Their columns.
-    pub slots: Vec<Slot>,
+    pub(crate) slots: Vec<Slot>,
 }
 
 /// Stands in for columns that nobody reads.
 static NOTHING: LazyLock<Arc<Column>> = LazyLock::new(|| Arc::new(Column::repeated(Datum::Null, 0)));
 
 /// The columns that some expressions read, each with just the rows of a batch.
-pub struct Lined {
+pub(crate) struct Lined {
     rows: usize,
     columns: Vec<Arc<Column>>,
 }
@@ -96,12 +96,12 @@ impl Chosen<'_> {
 
 impl ColumnBatch {
     /// All rows of some columns.
-    pub fn new(len: usize, columns: impl IntoIterator<Item = Arc<Column>>) -> Self {
+    pub(crate) fn new(len: usize, columns: impl IntoIterator<Item = Arc<Column>>) -> Self {
         ColumnBatch { len, slots: columns.into_iter().map(|column| Slot { column, rows: None }).collect() }
     }
 
     /// The same rows, for an operator that keeps them: columns of which the batch shows only a few rows are replaced by copies of these rows.
-    pub fn compact(mut self) -> ColumnBatch {
+    pub(crate) fn compact(mut self) -> ColumnBatch {
         let len = self.len;
         for slot in self.slots.iter_mut().filter(|slot| slot.column.len() > SPARSE * len) {
             *slot = Slot { column: slot.lined(), rows: None };
@@ -120,18 +120,18 @@ impl ColumnBatch {
     }
 
     /// Whether there is no row.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.len == 0
     }
 
     /// These of its rows, in this order; [`NONE`] is a row of NULLs.
-    pub fn select(&self, rows: &Arc<Vec<u32>>) -> ColumnBatch {
+    pub(crate) fn select(&self, rows: &Arc<Vec<u32>>) -> ColumnBatch {
         let mut chosen = Chosen { rows, known: Vec::new() };
         ColumnBatch { len: rows.len(), slots: self.slots.iter().map(|slot| chosen.of(slot)).collect() }
     }
 
     /// Its columns and those of another batch of as many rows.
-    pub fn beside(mut self, right: ColumnBatch) -> ColumnBatch {
+    pub(crate) fn beside(mut self, right: ColumnBatch) -> ColumnBatch {
         debug_assert_eq!(self.len, right.len);
         self.slots.extend(right.slots);
         self
@@ -151,12 +151,12 @@ impl ColumnBatch {
 
     /// Appends the values of a row.
     #[inline]
-    pub fn put_row(&self, row: usize, out: &mut Vec<Datum>) {
+    pub(crate) fn put_row(&self, row: usize, out: &mut Vec<Datum>) {
         out.extend(self.slots.iter().map(|slot| slot.datum(row)));
     }
 
     /// Appends the values of a row as [`encode_spill`](crate::exec::value::encode_spill) does.
-    pub fn encode_row(&self, row: usize, out: &mut Vec<u8>) {
+    pub(crate) fn encode_row(&self, row: usize, out: &mut Vec<u8>) {
         for slot in &self.slots {
             match slot.at(row) {
                 NONE => value::encode_spill(&[Datum::Null], out),
@@ -166,7 +166,7 @@ impl ColumnBatch {
     }
 
     /// Some of its rows.
-    pub fn rows(&self, from: usize, to: usize) -> RowBatch {
+    pub(crate) fn rows(&self, from: usize, to: usize) -> RowBatch {
         let mut rows = RowBatch::with_capacity(self.slots.len(), to - from);
         (from..to).for_each(|row| self.put_row(row, &mut rows.datums));
         rows.len = to - from;
@@ -174,7 +174,7 @@ impl ColumnBatch {
     }
 
     /// Memory that its rows would take by themselves, about: most of what it shows belongs to others.
-    pub fn size(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         let of = |slot: &Slot| (slot.column.bytes() * self.len).checked_div(slot.column.len()).unwrap_or(0);
         self.slots.iter().map(of).sum()
     }
@@ -191,7 +191,7 @@ pub enum Batch {
 
 impl Batch {
     /// How many rows.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         match self {
             Batch::Rows(rows) => rows.len,
             Batch::Columns(columns) => columns.len,
@@ -199,7 +199,7 @@ impl Batch {
     }
 
     /// Whether there is none.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
@@ -212,7 +212,7 @@ impl Batch {
     }
 
     /// Row by row, all at once.
-    pub fn into_rows(self) -> RowBatch {
+    pub(crate) fn into_rows(self) -> RowBatch {
         match self {
             Batch::Rows(rows) => rows,
             Batch::Columns(columns) => columns.rows(0, columns.len),
@@ -226,12 +226,12 @@ pub struct Rest(Option<(ColumnBatch, usize)>);
 
 impl Rest {
     /// Whether nothing is left.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.is_none()
     }
 
     /// The next rows of it.
-    pub fn take(&mut self) -> Option<RowBatch> {
+    pub(crate) fn take(&mut self) -> Option<RowBatch> {
         let (columns, from) = self.0.take()?;
         let to = columns.len.min(from + BATCH_ROWS.get());
         let rows = columns.rows(from, to);
@@ -242,7 +242,7 @@ impl Rest {
     }
 
     /// The first rows of a batch; the others are left.
-    pub fn unpack(&mut self, batch: Batch) -> RowBatch {
+    pub(crate) fn unpack(&mut self, batch: Batch) -> RowBatch {
         match batch {
             Batch::Rows(rows) => rows,
             Batch::Columns(columns) => {

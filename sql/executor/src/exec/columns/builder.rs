@@ -38,17 +38,17 @@ enum Form {
 
 impl Builder {
     /// Rows so far.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.rows
     }
 
     /// Whether there is none.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.rows == 0
     }
 
     /// Adds a value.
-    pub fn push(&mut self, datum: Datum) {
+    pub(crate) fn push(&mut self, datum: Datum) {
         match &datum {
             Datum::Null => return self.push_null(),
             Datum::Text(text) if self.push_text(text.as_bytes()) => return,
@@ -89,7 +89,7 @@ impl Builder {
 
     /// Adds an integer, if the column is one of that kind.
     #[inline]
-    pub fn push_integer(&mut self, kind: Kind, value: i64) -> bool {
+    pub(crate) fn push_integer(&mut self, kind: Kind, value: i64) -> bool {
         match &mut self.form {
             Form::Integers(own, values) if *own == kind => values.push(value),
             Form::Empty => {
@@ -156,7 +156,7 @@ impl Builder {
     }
 
     /// Adds rows of another column: these, or all.
-    pub fn append(&mut self, column: &Column, rows: &Rows) {
+    pub(crate) fn append(&mut self, column: &Column, rows: &Rows) {
         match rows {
             Some(rows) => rows.iter().for_each(|row| self.append_row(column, *row)),
             None => (0..column.len() as u32).for_each(|row| self.append_row(column, row)),
@@ -213,7 +213,7 @@ impl Builder {
     }
 
     /// The column.
-    pub fn finish(self) -> Column {
+    pub(crate) fn finish(self) -> Column {
         let Builder { form, nulls, rows } = self;
         match form {
             Form::Empty => Column::repeated(Datum::Null, rows),

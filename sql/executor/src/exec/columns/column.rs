@@ -38,7 +38,7 @@ pub enum Kind {
 impl Kind {
     /// The kind and the integer of a datum.
     #[inline]
-    pub fn of(datum: &Datum) -> Option<(Kind, i64)> {
+    pub(crate) fn of(datum: &Datum) -> Option<(Kind, i64)> {
         Some(match datum {
             Datum::Int2(v) => (Kind::Int2, i64::from(*v)),
             Datum::Int4(v) => (Kind::Int4, i64::from(*v)),
@@ -57,7 +57,7 @@ impl Kind {
 
     /// The datum again.
     #[inline]
-    pub fn datum(self, value: i64) -> Datum {
+    pub(crate) fn datum(self, value: i64) -> Datum {
         match self {
             Kind::Int2 => Datum::Int2(value as i16),
             Kind::Int4 => Datum::Int4(value as i32),
@@ -90,7 +90,7 @@ impl Integers {
 
     /// One of them.
     #[inline]
-    pub fn get(&self, row: usize) -> i64 {
+    pub(crate) fn get(&self, row: usize) -> i64 {
         match self {
             Integers::Narrow(values) => i64::from(values[row]),
             Integers::Wide(values) => values[row],
@@ -98,7 +98,7 @@ impl Integers {
     }
 
     /// All of them.
-    pub fn widened(&self) -> Vec<i64> {
+    pub(crate) fn widened(&self) -> Vec<i64> {
         match self {
             Integers::Narrow(values) => values.iter().map(|v| i64::from(*v)).collect(),
             Integers::Wide(values) => values.clone(),
@@ -122,7 +122,7 @@ pub struct Strings {
 
 impl Strings {
     /// Adds one. `false`: there is no room, and it is not there.
-    pub fn push(&mut self, string: &[u8]) -> bool {
+    pub(crate) fn push(&mut self, string: &[u8]) -> bool {
         let Ok(end) = u32::try_from(self.bytes.len() + string.len()) else { return false };
         self.bytes.extend_from_slice(string);
         self.ends.push(end);
@@ -131,23 +131,23 @@ impl Strings {
 
     /// One of them.
     #[inline]
-    pub fn get(&self, row: usize) -> &[u8] {
+    pub(crate) fn get(&self, row: usize) -> &[u8] {
         let start = if row == 0 { 0 } else { self.ends[row - 1] as usize };
         &self.bytes[start..self.ends[row] as usize]
     }
 
     /// How many.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.ends.len()
     }
 
     /// Whether there is none.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.ends.is_empty()
     }
 
     /// Memory that they take.
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.bytes.capacity() + 4 * self.ends.capacity()
     }
 
@@ -196,7 +196,7 @@ pub(crate) fn truth_code(truth: Option<bool>) -> u16 {
 
 impl Column {
     /// Packs datums of one type.
-    pub fn new(datums: impl IntoIterator<Item = Datum>) -> Self {
+    pub(crate) fn new(datums: impl IntoIterator<Item = Datum>) -> Self {
         let mut builder = super::Builder::default();
         datums.into_iter().for_each(|datum| builder.push(datum));
         builder.finish()
@@ -208,7 +208,7 @@ impl Column {
     }
 
     /// The same value `rows` times.
-    pub fn repeated(value: Datum, rows: usize) -> Self {
+    pub(crate) fn repeated(value: Datum, rows: usize) -> Self {
         Column { nulls: Vec::new(), values: Values::Coded { codes: vec![0; rows], values: Arc::from([value]) } }
     }
 
@@ -224,7 +224,7 @@ impl Column {
     }
 
     /// Memory that it takes.
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         let sizes = |datums: &[Datum]| datums.iter().map(Datum::size).sum::<usize>();
         let values = match &self.values {
             Values::Integers { values: Integers::Narrow(values), .. } => 4 * values.capacity(),
@@ -238,7 +238,7 @@ impl Column {
     }
 
     /// How many rows.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         match &self.values {
             Values::Integers { values: Integers::Narrow(values), .. } => values.len(),
             Values::Integers { values: Integers::Wide(values), .. } => values.len(),
@@ -250,19 +250,19 @@ impl Column {
     }
 
     /// Whether there is none.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
     /// Whether a row is NULL, where the values do not say so themselves.
     #[inline]
-    pub fn is_null(&self, row: usize) -> bool {
+    pub(crate) fn is_null(&self, row: usize) -> bool {
         self.nulls.get(row).copied().unwrap_or(false)
     }
 
     /// Whether a row is NULL.
     #[inline]
-    pub fn has_null(&self, row: usize) -> bool {
+    pub(crate) fn has_null(&self, row: usize) -> bool {
         match &self.values {
             Values::Coded { codes, values } => values[codes[row] as usize].is_null(),
             Values::Datums(datums) => datums[row].is_null(),
@@ -272,7 +272,7 @@ impl Column {
 
     /// The value of a row.
     #[inline]
-    pub fn datum(&self, row: usize) -> Datum {
+    pub(crate) fn datum(&self, row: usize) -> Datum {
         if self.is_null(row) {
             return Datum::Null;
         }
@@ -287,7 +287,7 @@ impl Column {
 
     /// The string of a row, if its value is one and is not NULL.
     #[inline]
-    pub fn string(&self, row: usize) -> Option<&[u8]> {
+    pub(crate) fn string(&self, row: usize) -> Option<&[u8]> {
         if self.is_null(row) {
             return None;
         }
@@ -304,7 +304,7 @@ impl Column {
     }
 
     /// The values of these rows, in this order. [`NONE`] is NULL.
-    pub fn gather(&self, rows: &[u32]) -> Column {
+    pub(crate) fn gather(&self, rows: &[u32]) -> Column {
         let padded = rows.contains(&NONE);
         if let Values::Datums(datums) = &self.values {
             let datums = rows.iter().map(|row| datums.get(*row as usize).cloned().unwrap_or(Datum::Null)).collect();
@@ -345,7 +345,7 @@ impl Column {
     }
 
     /// Appends the value of a row as [`encode_spill`](crate::exec::value::encode_spill) does.
-    pub fn encode(&self, row: usize, out: &mut Vec<u8>) {
+    pub(crate) fn encode(&self, row: usize, out: &mut Vec<u8>) {
         use crate::exec::value::encode_spill;
         match &self.values {
             Values::Coded { codes, values } => encode_spill(std::slice::from_ref(&values[codes[row] as usize]), out),
@@ -355,7 +355,7 @@ impl Column {
     }
 
     /// How the values of two rows compare, as [`Datum::compare`] has it: NULL above everything.
-    pub fn compare(&self, a: usize, b: usize) -> Ordering {
+    pub(crate) fn compare(&self, a: usize, b: usize) -> Ordering {
         match (self.has_null(a), self.has_null(b)) {
             (false, false) => {}
             (a, b) => return a.cmp(&b),
@@ -388,13 +388,13 @@ fn gather_coded(codes: &[u16], values: &Arc<[Datum]>, rows: &[u32], padded: bool
 }
 
 /// The datum of a string that was one.
-pub fn text(bytes: &[u8]) -> Datum {
+pub(crate) fn text(bytes: &[u8]) -> Datum {
     // The strict check reads ASCII a word at a time, and the lossy one does not.
     str::from_utf8(bytes).map_or_else(|_| Datum::text(String::from_utf8_lossy(bytes)), Datum::text)
 }
 
 /// How two strings of a column compare, as `text` does: by their bytes.
 #[inline]
-pub fn compare(strings: &Strings, a: usize, b: usize) -> Ordering {
+pub(crate) fn compare(strings: &Strings, a: usize, b: usize) -> Ordering {
     strings.get(a).cmp(strings.get(b))
 }

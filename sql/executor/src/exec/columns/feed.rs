@@ -40,7 +40,7 @@ fn scale(kind: Kind) -> Option<u32> {
 
 impl Rows<'_> {
     /// Feeds all calls, whose arguments are among `operands`. Answers bytes newly held.
-    pub fn feed(mut self, operands: &[Operand<'_>], calls: &[CallSpec], groups: &mut Groups) -> Result<usize> {
+    pub(crate) fn feed(mut self, operands: &[Operand<'_>], calls: &[CallSpec], groups: &mut Groups) -> Result<usize> {
         let (mut failed, mut bytes) = (None, 0);
         for (call, spec) in calls.iter().enumerate() {
             match self.feed_call(call, spec, operands, calls.len(), groups) {

@@ -17,7 +17,7 @@ const CUT: &[&str] = &["day", "week", "month", "quarter", "year", "decade", "cen
 const TAKEN: &[&str] = &["day", "dow", "isodow", "doy", "week", "month", "quarter", "year", "isoyear", "decade", "century"];
 
 /// The number of what `expr` sees in each selected row, and a value of the column for each number.
-pub fn values(expr: &Expr, column: &Column, selected: &[u32], cx: &EvalCx<'_>) -> Option<(Vec<u16>, Vec<Datum>)> {
+pub(crate) fn values(expr: &Expr, column: &Column, selected: &[u32], cx: &EvalCx<'_>) -> Option<(Vec<u16>, Vec<Datum>)> {
     let Values::Integers { kind, values, bounds: (least, greatest) } = &column.values else { return None };
     let most = (selected.len() / ROWS_A_VALUE).min(usize::from(u16::MAX) - 1);
     let width = |least: i64, greatest: i64| usize::try_from(greatest.checked_sub(least)?).ok().filter(|width| *width < most);

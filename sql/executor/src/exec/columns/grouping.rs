@@ -17,7 +17,7 @@ const NONE: u32 = u32::MAX;
 
 /// Groups by the words of their keys. Lasts as long as the table of the groups does.
 #[derive(Debug)]
-pub struct ByWords {
+pub(crate) struct ByWords {
     keys: Keys,
     map: WordMap,
     /// The group of each key.
@@ -38,7 +38,7 @@ impl ByWords {
 }
 
 /// The groups of one batch's rows.
-pub struct Grouping<'o, 'b> {
+pub(crate) struct Grouping<'o, 'b> {
     by: &'o [Operand<'b>],
     selected: &'o [u32],
     /// The number of the combination of each selected row.

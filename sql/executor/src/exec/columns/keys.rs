@@ -60,14 +60,14 @@ impl Numbers {
 
 /// The columns of a key.
 #[derive(Debug)]
-pub struct Keys {
+pub(crate) struct Keys {
     forms: Vec<Form>,
     width: usize,
 }
 
 /// The keys of some rows.
 #[derive(Debug)]
-pub struct Words {
+pub(crate) struct Words {
     width: usize,
     words: Vec<u64>,
     /// Rows with a NULL, or with something that no key has; empty if there is none.
@@ -309,7 +309,7 @@ impl Put<'_> {
 
 /// Different keys of so many words each, with numbers in order of arrival.
 #[derive(Debug)]
-pub struct WordMap {
+pub(crate) struct WordMap {
     width: usize,
     /// The number of a key plus one, where its hash points or behind it; 0: free. As many as a power of two, half of them free.
     slots: Vec<u32>,

@@ -26,7 +26,7 @@ const SEMI_JOIN_FIRST_PAIRS: Threshold<usize> = thresholds::SEMI_JOIN_FIRST_PAIR
 
 /// In which order the matches of a row come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Order {
+pub(crate) enum Order {
     /// As they came.
     Oldest,
     /// The other way round.
@@ -34,7 +34,7 @@ pub enum Order {
 }
 
 /// The right side while it is read.
-pub struct Building {
+pub(crate) struct Building {
     keys: Keys,
     map: WordMap,
     /// First row of each key.
@@ -111,7 +111,7 @@ impl Building {
 }
 
 /// The right side by key.
-pub struct Matches {
+pub(crate) struct Matches {
     keys: Keys,
     map: WordMap,
     first: Vec<u32>,
@@ -138,7 +138,7 @@ impl Matches {
 }
 
 /// What a join wants of pairs.
-pub struct Wanted<'p> {
+pub(crate) struct Wanted<'p> {
     /// Which kind of join; not FULL.
     pub kind: JoinKind,
     /// A condition over `left ++ right`.
@@ -146,7 +146,7 @@ pub struct Wanted<'p> {
 }
 
 /// Left rows being matched.
-pub struct Probe {
+pub(crate) struct Probe {
     left: ColumnBatch,
     words: Words,
     row: usize,

@@ -51,14 +51,14 @@ use crate::types::{Datum, limits};
 const WIDE_CONSTANT_BYTES: usize = 4096;
 
 /// In place of a row's number: no row, whose values are all NULL.
-pub const NONE: u32 = u32::MAX;
+pub(crate) const NONE: u32 = u32::MAX;
 
 /// Rows of a column by number, in the order in which they are shown; `None`: all of them as they are.
 pub type Rows = Option<Arc<Vec<u32>>>;
 
 /// Whether an expression may be computed over many rows before the next one is: it asks nobody, and gives the same whenever it is called.
 /// Its values must not be much wider than its input either, since all of them are in memory at once.
-pub fn is_plain(expr: &Expr) -> bool {
+pub(crate) fn is_plain(expr: &Expr) -> bool {
     !walk::any(expr, &mut |e| match e {
         Expr::Subquery { .. } | Expr::ExecutorCall { .. } => true,
         Expr::Call { function, .. } if matches!(function.0.name, "repeat" | "array_fill") => true,

@@ -32,7 +32,7 @@ pub struct View<'b> {
 }
 
 /// The value of an expression in selected rows.
-pub enum Operand<'b> {
+pub(crate) enum Operand<'b> {
     Const(Datum),
     Column(&'b Column),
     Vector(Vector),
@@ -43,7 +43,7 @@ pub enum Operand<'b> {
 }
 
 /// The place among the selected rows at which an expression failed, and how.
-pub type Failure = (usize, SqlError);
+pub(crate) type Failure = (usize, SqlError);
 
 impl Operand<'_> {
     /// The value at a place among the selected rows, which is that of row `row`.
@@ -93,7 +93,7 @@ impl Operand<'_> {
 }
 
 /// Evaluates over the selected rows, up to the first that fails.
-pub fn evaluate<'b>(expr: &Expr, view: &mut View<'b>, selected: &[u32], cx: &mut EvalCx<'_>) -> (Operand<'b>, Option<Failure>) {
+pub(crate) fn evaluate<'b>(expr: &Expr, view: &mut View<'b>, selected: &[u32], cx: &mut EvalCx<'_>) -> (Operand<'b>, Option<Failure>) {
     if let Expr::Column { ordinal, .. } = expr {
         return (Operand::Column(view.columns[*ordinal]), None);
     }
@@ -170,7 +170,7 @@ pub(super) fn each_value(
 ///
 /// # Errors
 /// The first that does.
-pub fn all<'b>(exprs: &[&Expr], view: &mut View<'b>, cx: &mut EvalCx<'_>) -> Result<Vec<Operand<'b>>> {
+pub(crate) fn all<'b>(exprs: &[&Expr], view: &mut View<'b>, cx: &mut EvalCx<'_>) -> Result<Vec<Operand<'b>>> {
     let selected: Vec<u32> = (0..view.rows as u32).collect();
     let mut operands = Vec::with_capacity(exprs.len());
     let mut first: Option<Failure> = None;
@@ -191,7 +191,7 @@ pub fn all<'b>(exprs: &[&Expr], view: &mut View<'b>, cx: &mut EvalCx<'_>) -> Res
 }
 
 /// The rows for which a condition holds, in order, up to the first row at which it fails: that one, and how.
-pub fn select(condition: Option<&Expr>, view: &mut View<'_>, cx: &mut EvalCx<'_>) -> (Vec<u32>, Option<(u32, SqlError)>) {
+pub(crate) fn select(condition: Option<&Expr>, view: &mut View<'_>, cx: &mut EvalCx<'_>) -> (Vec<u32>, Option<(u32, SqlError)>) {
     let mut selected: Vec<u32> = (0..view.rows as u32).collect();
     let conditions = match condition {
         None => return (selected, None),
@@ -219,7 +219,7 @@ pub fn select(condition: Option<&Expr>, view: &mut View<'_>, cx: &mut EvalCx<'_>
 }
 
 /// The columns that an expression reads, in order.
-pub fn ordinals(expr: &Expr) -> Vec<usize> {
+pub(crate) fn ordinals(expr: &Expr) -> Vec<usize> {
     let found = RefCell::new(Vec::new());
     any(expr, &|e| {
         if let Expr::Column { ordinal, .. } = e {

@@ -25,7 +25,7 @@ use crate::types::{Datum, ordering};
 const SORTED_TOGETHER_ROWS: Threshold<usize> = thresholds::SORTED_TOGETHER_ROWS.lowered_if(cfg!(test));
 
 /// Rows that are `keys ++ payload`, as long as they fit into memory.
-pub struct Sorting {
+pub(crate) struct Sorting {
     orders: Arc<[Order]>,
     batches: Vec<ColumnBatch>,
     reservation: Reservation,
@@ -96,7 +96,7 @@ fn joined(batches: &[ColumnBatch]) -> Result<ColumnBatch> {
 }
 
 /// Rows in order, handed out a part at a time.
-pub struct InOrder {
+pub(crate) struct InOrder {
     columns: ColumnBatch,
     order: Vec<u32>,
     at: usize,

@@ -90,7 +90,7 @@ impl<'p> Test<'p> {
 }
 
 /// The strings that an expression stands for, and which of them are NULL.
-pub fn plain<'i>(expr: &Expr, input: &Input<'i, '_>) -> Option<(&'i Strings, &'i [bool])> {
+pub(crate) fn plain<'i>(expr: &Expr, input: &Input<'i, '_>) -> Option<(&'i Strings, &'i [bool])> {
     let ordinal = match expr {
         Expr::Column { ordinal, .. } => *ordinal,
         Expr::Cast { input: arg, from: DataType::VARCHAR, to: DataType::TEXT, typmod: -1, .. } => match **arg {
@@ -107,7 +107,7 @@ pub fn plain<'i>(expr: &Expr, input: &Input<'i, '_>) -> Option<(&'i Strings, &'i
 }
 
 /// A function of a string and a constant, for the selected rows alone.
-pub fn test(oid: u32, left: &Expr, right: &Expr, input: &Input<'_, '_>) -> Option<Vector> {
+pub(crate) fn test(oid: u32, left: &Expr, right: &Expr, input: &Input<'_, '_>) -> Option<Vector> {
     let (strings, nulls) = plain(left, input)?;
     let test = Test::new(oid, constant(right, input.cx)?)?;
     let mut truths = vec![false; input.rows];

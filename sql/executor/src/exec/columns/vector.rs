@@ -18,7 +18,7 @@ use crate::types::{DataType, Datum};
 const ROWS_A_RUN: usize = 8;
 
 /// The value of an expression in each row.
-pub struct Vector {
+pub(crate) struct Vector {
     /// Which are NULL; empty if none is. What stands in their lanes means nothing.
     pub nulls: Vec<bool>,
     /// The values.
@@ -26,7 +26,7 @@ pub struct Vector {
 }
 
 /// Values of one type.
-pub enum Lanes {
+pub(crate) enum Lanes {
     Integers(Kind, Vec<i64>),
     /// `numeric` with digits behind the point that differ from row to row.
     Scaled(Vec<i64>, Vec<u32>),
@@ -68,7 +68,7 @@ impl Vector {
 }
 
 /// What expressions are evaluated over.
-pub struct Input<'i, 'c> {
+pub(crate) struct Input<'i, 'c> {
     /// The columns that they read, at the ordinals that they name.
     pub columns: &'i [&'i Column],
     /// How many rows.
@@ -80,7 +80,7 @@ pub struct Input<'i, 'c> {
 }
 
 /// Evaluates over all rows.
-pub fn vector(expr: &Expr, input: &mut Input<'_, '_>) -> Option<Vector> {
+pub(crate) fn vector(expr: &Expr, input: &mut Input<'_, '_>) -> Option<Vector> {
     if let Some(value) = constant(expr, input.cx) {
         return repeated(value, input.rows);
     }

@@ -31,9 +31,9 @@ const UNKNOWN: Bytes = Bytes::from_static(&[0xff]);
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(in crate::exec) struct Companion {
     /// A writer of the row has listed them all. Otherwise they are those that the build has found so far.
-    pub is_complete: bool,
+    pub(crate) is_complete: bool,
     /// Their keys behind the prefix of the index, which a restore changes.
-    pub suffixes: Vec<Vec<u8>>,
+    pub(crate) suffixes: Vec<Vec<u8>>,
 }
 
 impl Companion {

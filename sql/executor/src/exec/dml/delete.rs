@@ -22,7 +22,7 @@ use crate::plan::node::{Delete, Node, Plan, RowChecks};
 use crate::types::Datum;
 
 /// State of a `Delete`.
-pub struct DeleteOperator {
+pub(crate) struct DeleteOperator {
     source: Box<dyn Operator>,
     by_row: RowByRow,
     returning_suspends: bool,

@@ -32,7 +32,7 @@ use crate::types::Datum;
 const READ_AHEAD_BYTES: usize = 4 * WIDE_BATCH_BYTES;
 
 /// State of an `Insert`.
-pub struct InsertOperator {
+pub(crate) struct InsertOperator {
     source: Box<dyn Operator>,
     by_row: RowByRow,
     state: Option<State>,

@@ -57,7 +57,7 @@ impl KeyChanges {
     }
 
     /// Notes that a row was updated, or deleted if there is no `new` row.
-    pub fn note(&mut self, relation: &RelationDescriptor, old: &[Datum], new: Option<&[Datum]>) {
+    pub(crate) fn note(&mut self, relation: &RelationDescriptor, old: &[Datum], new: Option<&[Datum]>) {
         let Some(table) = relation.table().filter(|_| self.is_watched(relation.id)) else { return };
         let key_of = |row: &[Datum]| -> KeyValues {
             let ordinals = table.primary.keys.iter().filter_map(|key| table.columns.iter().position(|column| column.id == key.column));

@@ -29,7 +29,7 @@ use crate::plan::node::{Merge, MergeAction, MergeClause, Node, Plan};
 use crate::types::Datum;
 
 /// State of a `Merge`.
-pub struct MergeOperator {
+pub(crate) struct MergeOperator {
     source: Box<dyn Operator>,
     by_row: RowByRow,
     /// Primary keys of target rows that have been changed: none may be a second time.

@@ -37,7 +37,7 @@ use crate::types::Datum;
 
 /// Whether a statement that writes is re-entrant, and where its writer stands.
 #[derive(Clone, Debug, Default)]
-pub struct Reentry {
+pub(crate) struct Reentry {
     /// The statement is re-entrant.
     pub(crate) is_possible: bool,
     /// It calls a volatile function.

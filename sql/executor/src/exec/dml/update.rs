@@ -23,7 +23,7 @@ use crate::plan::node::{Node, Plan, Update};
 use crate::types::Datum;
 
 /// State of an `Update`.
-pub struct UpdateOperator {
+pub(crate) struct UpdateOperator {
     source: Box<dyn Operator>,
     by_row: RowByRow,
     assignments_suspend: bool,
@@ -117,7 +117,7 @@ impl Writing {
 }
 
 /// Whether a source may give one target row twice: only joins do.
-pub fn may_repeat(source: &Plan) -> bool {
+pub(crate) fn may_repeat(source: &Plan) -> bool {
     walk::any_node(source, &mut |p| {
         matches!(
             p.node,

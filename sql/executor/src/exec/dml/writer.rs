@@ -50,7 +50,7 @@ pub struct TableWriter {
 
 /// One index entry of a row.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Entry {
+pub(crate) struct Entry {
     /// Which layout.
     pub layout: usize,
     /// Its key.
@@ -86,7 +86,7 @@ impl<'e> ByKey<'e> {
 
 /// Entries of one index, in one piece of memory: for loads, where two allocations an entry would be most of its cost.
 #[derive(Clone, Debug, Default)]
-pub struct Pack {
+pub(crate) struct Pack {
     bytes: Bytes,
     /// Where each key and each value ends.
     ends: Vec<(usize, usize)>,
@@ -94,7 +94,7 @@ pub struct Pack {
 
 /// A [`Pack`] that still grows.
 #[derive(Debug, Default)]
-pub struct PackWriter {
+pub(crate) struct PackWriter {
     bytes: Vec<u8>,
     ends: Vec<(usize, usize)>,
 }
@@ -142,7 +142,7 @@ impl Pack {
 }
 
 /// Unique keys that rows of a batch move to, with their present values: read under lock, then kept up to date.
-pub type UniqueKeys = FxHashMap<Bytes, Option<Bytes>>;
+pub(crate) type UniqueKeys = FxHashMap<Bytes, Option<Bytes>>;
 
 /// Keeps `known` up to date. Of keys that no row moves to nobody asks.
 fn becomes(known: &mut UniqueKeys, key: &Bytes, value: Option<&Bytes>) {
@@ -155,7 +155,7 @@ fn becomes(known: &mut UniqueKeys, key: &Bytes, value: Option<&Bytes>) {
 
 impl TableWriter {
     /// For a table.
-    pub fn new(relation: &Arc<RelationDescriptor>) -> Result<Self> {
+    pub(crate) fn new(relation: &Arc<RelationDescriptor>) -> Result<Self> {
         let table = table_of(relation)?;
         let layouts = table.kept_indexes().map(|i| IndexLayout::new(table, i)).collect::<Result<Vec<_>>>()?;
         let all: Vec<u32> = table.columns.iter().map(|c| c.id).collect();
@@ -183,13 +183,13 @@ impl TableWriter {
     }
 
     /// Takes the transaction's ID if the table records `xmin`, and makes room in its buffer. Must be called before a row or a batch is written.
-    pub async fn prepare(&self, cx: &mut ExecContext<'_>) -> Result<()> {
+    pub(crate) async fn prepare(&self, cx: &mut ExecContext<'_>) -> Result<()> {
         cx.spill_writes().await?;
         if self.records_xmin { transaction_id::current(cx).await.map(drop) } else { Ok(()) }
     }
 
     /// The value of an entry as it is stored.
-    pub fn stored_value(&self, layout: usize, value: Bytes, cx: &ExecContext<'_>) -> Result<Bytes> {
+    pub(crate) fn stored_value(&self, layout: usize, value: Bytes, cx: &ExecContext<'_>) -> Result<Bytes> {
         if layout != 0 || !self.records_xmin {
             return Ok(value);
         }
@@ -226,22 +226,22 @@ impl TableWriter {
     }
 
     /// The primary key of a row.
-    pub fn primary_key(&self, row: &[Datum]) -> Result<Bytes> {
+    pub(crate) fn primary_key(&self, row: &[Datum]) -> Result<Bytes> {
         self.layouts[0].key(row)
     }
 
     /// Whether the key of a new row's entry may be taken.
-    pub fn is_checked(&self, entry: &Entry) -> bool {
+    pub(crate) fn is_checked(&self, entry: &Entry) -> bool {
         entry.unique && !(entry.layout == 0 && self.hidden_key)
     }
 
     /// The entries a row has: all indexes whose predicate it satisfies, the primary first.
-    pub fn entries(&self, row: &[Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<Vec<Entry>> {
+    pub(crate) fn entries(&self, row: &[Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<Vec<Entry>> {
         self.entries_where(row, checks, |_| true, true, cx)
     }
 
     /// Appends the entries of a new row to the packs of their indexes. One more pack, if there is one, takes the chunks of large values.
-    pub fn pack(&self, row: &[Datum], checks: &RowChecks, packs: &mut [PackWriter], cx: &mut ExecContext<'_>) -> Result<()> {
+    pub(crate) fn pack(&self, row: &[Datum], checks: &RowChecks, packs: &mut [PackWriter], cx: &mut ExecContext<'_>) -> Result<()> {
         self.record(None, Some(row), cx)?;
         let (packs, chunks) = packs.split_at_mut(self.layouts.len().min(packs.len()));
         for (layout, pack) in self.layouts.iter().zip(packs) {
@@ -299,7 +299,7 @@ impl TableWriter {
     }
 
     /// By layout, whether an update of the columns at `ordinals` may change its entries. The primary ones always.
-    pub fn touched(&self, ordinals: &[usize], checks: &RowChecks) -> Result<Vec<bool>> {
+    pub(crate) fn touched(&self, ordinals: &[usize], checks: &RowChecks) -> Result<Vec<bool>> {
         let columns = &table_of(&self.relation)?.columns;
         let changed = || ordinals.iter().copied().chain(checks.generated.iter().map(|(ordinal, _)| *ordinal)).map(|at| columns[at].id);
         let conditional = |layout: &IndexLayout| checks.predicates.iter().any(|(id, _)| *id == layout.id);
@@ -373,12 +373,12 @@ impl TableWriter {
     }
 
     /// Reads, under lock, those of `keys` that `known` does not have yet.
-    pub async fn learn(&self, keys: Vec<Bytes>, known: &mut UniqueKeys, cx: &mut ExecContext<'_>) -> Result<()> {
+    pub(crate) async fn learn(&self, keys: Vec<Bytes>, known: &mut UniqueKeys, cx: &mut ExecContext<'_>) -> Result<()> {
         KeyLocks { writer: self, strength: LockStrength::Update, arbiters: &[] }.take(keys, known, cx).await.map(drop)
     }
 
     /// `23505` for an entry that is there already.
-    pub fn violation(&self, entry: &Entry, row: &[Datum], cx: &ExecContext<'_>) -> SqlError {
+    pub(crate) fn violation(&self, entry: &Entry, row: &[Datum], cx: &ExecContext<'_>) -> SqlError {
         let layout = &self.layouts[entry.layout];
         let values: Vec<Datum> = layout.keys.iter().map(|k| row[k.ordinal].clone()).collect();
         match table_of(&self.relation).and_then(|table| index_of(table, layout.id)) {
@@ -388,7 +388,7 @@ impl TableWriter {
     }
 
     /// Writes the entries of a new row whose unique keys are in `known` and must be free there.
-    pub fn insert(&self, row: &[Datum], entries: Vec<Entry>, known: &mut UniqueKeys, cx: &mut ExecContext<'_>) -> Result<()> {
+    pub(crate) fn insert(&self, row: &[Datum], entries: Vec<Entry>, known: &mut UniqueKeys, cx: &mut ExecContext<'_>) -> Result<()> {
         for entry in entries.iter().filter(|e| e.unique) {
             if matches!(known.get(&entry.key), Some(Some(_))) {
                 return Err(self.violation(entry, row, cx));
@@ -451,7 +451,7 @@ impl TableWriter {
     }
 
     /// Writes the difference between two versions of a row. [`TableWriter::keys_to_learn`] are in `known`.
-    pub fn change(&self, old: &[Entry], row: &[Datum], new: Vec<Entry>, known: &mut UniqueKeys, cx: &mut ExecContext<'_>) -> Result<()> {
+    pub(crate) fn change(&self, old: &[Entry], row: &[Datum], new: Vec<Entry>, known: &mut UniqueKeys, cx: &mut ExecContext<'_>) -> Result<()> {
         for entry in new.iter().filter(|e| e.unique) {
             let stays = old.iter().any(|o| o.key == entry.key && (o.value == entry.value || !self.is_of_another_row(o, known)));
             if let (false, Some(Some(stored))) = (stays, known.get(&entry.key))
@@ -490,7 +490,7 @@ impl TableWriter {
     }
 
     /// Removes an entry of a row. If its index is being built, its key is in `known`.
-    pub fn remove_entry(&self, entry: &Entry, known: &mut UniqueKeys, cx: &mut ExecContext<'_>) -> Result<()> {
+    pub(crate) fn remove_entry(&self, entry: &Entry, known: &mut UniqueKeys, cx: &mut ExecContext<'_>) -> Result<()> {
         if self.is_of_another_row(entry, known) {
             return Ok(());
         }
@@ -519,7 +519,7 @@ impl TableWriter {
     }
 
     /// Removes the entries of a row, in a table without a unique index that is being built.
-    pub fn remove(&self, entries: Vec<Entry>, cx: &mut ExecContext<'_>) -> Result<()> {
+    pub(crate) fn remove(&self, entries: Vec<Entry>, cx: &mut ExecContext<'_>) -> Result<()> {
         entries.into_iter().try_for_each(|entry| cx.delete(entry.key))
     }
 
@@ -574,7 +574,7 @@ impl TableWriter {
     }
 
     /// A whole row from its primary entry.
-    pub fn decode(&self, key: &[u8], value: &[u8]) -> Result<Vec<Datum>> {
+    pub(crate) fn decode(&self, key: &[u8], value: &[u8]) -> Result<Vec<Datum>> {
         let mut row = Vec::with_capacity(self.reader.width);
         self.reader.read(key, value, &mut row)?;
         Ok(row)

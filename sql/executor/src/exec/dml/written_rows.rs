@@ -36,7 +36,7 @@ use crate::types::Datum;
 
 /// The primary keys of the rows that the statement has inserted, updated or deleted, in the tables that it reaches at several places.
 #[derive(Clone, Debug, Default)]
-pub struct WrittenRows {
+pub(crate) struct WrittenRows {
     tables: Vec<Oid>,
     keys: KeySet,
     /// The first error of [`Self::contains`], which cannot return it.

@@ -30,7 +30,7 @@ use crate::types::{Datum, NO_TYPMOD};
 /// Runs the actions that these changes call for; checks that they call for are noted.
 ///
 /// The future says itself that it can move between threads: the compiler does not find out for that of a whole session, which has this in it.
-pub fn run<'a>(changes: Vec<ParentChange>, cx: &'a mut ExecContext<'_>) -> Pin<Box<dyn Future<Output = Result<()>> + Send + 'a>> {
+pub(crate) fn run<'a>(changes: Vec<ParentChange>, cx: &'a mut ExecContext<'_>) -> Pin<Box<dyn Future<Output = Result<()>> + Send + 'a>> {
     Box::pin(run_all(changes, cx))
 }
 

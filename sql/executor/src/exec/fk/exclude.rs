@@ -50,7 +50,7 @@ use crate::types::{DataType, Datum};
 
 /// An exclusion constraint.
 #[derive(Clone, Debug)]
-pub struct Excluding {
+pub(crate) struct Excluding {
     /// Its table.
     pub(super) relation: Arc<RelationDescriptor>,
     /// Its index.
@@ -298,7 +298,7 @@ pub(super) async fn check(excluding: &Excluding, rows: &[Vec<Datum>], cx: &mut E
 }
 
 /// Whether a row that is not written yet would exclude another, by one of the constraints of these indexes, or of any: `ON CONFLICT DO NOTHING`.
-pub async fn is_excluded(
+pub(crate) async fn is_excluded(
     relation: &Arc<RelationDescriptor>,
     arbiters: &[u32],
     row: &[Datum],
@@ -327,7 +327,7 @@ pub async fn is_excluded(
 }
 
 /// Whether a table has constraints of this kind.
-pub fn excludes(table: &TableDescriptor) -> bool {
+pub(crate) fn excludes(table: &TableDescriptor) -> bool {
     constraints(table).next().is_some()
 }
 

@@ -75,7 +75,7 @@ const ROUNDS_MAX: usize = 1000;
 
 /// A foreign key together with the table that has it.
 #[derive(Clone, Debug)]
-pub struct ForeignKey {
+pub(crate) struct ForeignKey {
     /// The child.
     pub child: Arc<RelationDescriptor>,
     /// Place in the child's list.
@@ -110,7 +110,7 @@ impl ForeignKey {
 
 /// A check still to be made.
 #[derive(Clone, Debug)]
-pub enum Check {
+pub(crate) enum Check {
     /// The parent of a child row with these foreign key values must exist.
     ParentExists { key: ForeignKey, values: Vec<Datum> },
     /// No child may refer to these parent key values, unless a parent has them (again).
@@ -152,7 +152,7 @@ struct ParentChange {
 
 /// Notes of the statement that is running.
 #[derive(Debug, Default)]
-pub struct StatementChecks {
+pub(crate) struct StatementChecks {
     checks: Vec<Check>,
     turns: Turns,
     parents: Parents,
@@ -245,7 +245,7 @@ impl DeferredChecks {
         self.checks.len()
     }
     /// Forgets everything: the transaction is over.
-    pub fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         *self = DeferredChecks::default();
     }
 }
@@ -490,7 +490,7 @@ pub(crate) fn note_delete(relation: &Arc<RelationDescriptor>, old: &[Datum], cx:
 }
 
 /// The foreign keys that refer to a table.
-pub fn referencing(parent: &RelationDescriptor, cx: &ExecContext<'_>) -> Result<Vec<ForeignKey>> {
+pub(crate) fn referencing(parent: &RelationDescriptor, cx: &ExecContext<'_>) -> Result<Vec<ForeignKey>> {
     let mut keys = Vec::new();
     let mut children: Vec<Oid> = table_of(parent)?.referenced_by.clone();
     children.sort_unstable();
@@ -507,7 +507,7 @@ pub fn referencing(parent: &RelationDescriptor, cx: &ExecContext<'_>) -> Result<
 }
 
 /// The columns of a row, by id.
-pub fn values_of(table: &TableDescriptor, columns: &[u32], row: &[Datum]) -> Vec<Datum> {
+pub(crate) fn values_of(table: &TableDescriptor, columns: &[u32], row: &[Datum]) -> Vec<Datum> {
     columns
         .iter()
         .map(|id| table.columns.iter().position(|c| c.id == *id).and_then(|at| row.get(at)).cloned().unwrap_or(Datum::Null))

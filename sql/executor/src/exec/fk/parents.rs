@@ -28,7 +28,7 @@ use crate::types::{DataType, Datum};
 
 /// Keys whose parents must exist.
 #[derive(Debug, Default)]
-pub struct Parents(Vec<Wanted>);
+pub(crate) struct Parents(Vec<Wanted>);
 
 /// Those of one foreign key, in the order in which they came.
 #[derive(Debug)]

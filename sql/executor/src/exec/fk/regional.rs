@@ -44,7 +44,7 @@ const OPTIMISTIC_KEYS_MAX: usize = 64;
 
 /// What the statement knows of unique keys without looking.
 #[derive(Debug, Default)]
-pub struct Known {
+pub(crate) struct Known {
     /// Tables and columns with values that are made for their rows.
     fresh: Vec<(Oid, u32)>,
     /// Keys that are in no other region.

@@ -28,11 +28,11 @@ pub(in crate::exec) enum Search {
 #[derive(Default)]
 pub(in crate::exec) struct Found {
     /// Their entries in the arbiters.
-    pub entries: Vec<Bytes>,
+    pub(crate) entries: Vec<Bytes>,
     /// The positions of the proposed rows that have such a row.
-    pub rows: FxHashSet<usize>,
+    pub(crate) rows: FxHashSet<usize>,
     /// The locks that the search has taken for their keys. No proof depends on them.
-    pub locks: Vec<Bytes>,
+    pub(crate) locks: Vec<Bytes>,
     /// The position of each row that is now proposed elsewhere, with the number and the name of its first region.
     homes: Vec<(usize, Datum, Datum)>,
 }

@@ -120,9 +120,9 @@ pub(in crate::exec) struct MergedEntries {
     outputs: Vec<SortedOutput>,
     /// The first entry of each output, with the number of that output.
     heads: BinaryHeap<Reverse<(Key, usize, Bytes)>>,
-    pub scanned_rows: u64,
+    pub(crate) scanned_rows: u64,
     /// As in [`EntrySorter`].
-    pub added: u64,
+    pub(crate) added: u64,
     pub dropped: u64,
 }
 

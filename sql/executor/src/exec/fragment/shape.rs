@@ -18,7 +18,7 @@ pub(super) struct Join<'p> {
 }
 
 impl<'p> Join<'p> {
-    pub fn of(plan: &'p Plan) -> Option<Self> {
+    pub(crate) fn of(plan: &'p Plan) -> Option<Self> {
         let (left, right, kind, residual, keys) = match &plan.node {
             Node::HashJoin { left, right, kind, left_keys, right_keys, residual } => {
                 (left, right, kind, residual, [left_keys, right_keys].map(|keys| keys.iter().collect()))

@@ -12,9 +12,9 @@ use crate::exec::context::{ExecContext, kv_error};
 /// A row without its large values.
 #[derive(Default)]
 pub(in crate::exec) struct Split {
-    pub row: Vec<u8>,
+    pub(crate) row: Vec<u8>,
     /// The chunks that the row did not have before.
-    pub chunks: Vec<(Key, Bytes)>,
+    pub(crate) chunks: Vec<(Key, Bytes)>,
     references: References,
 }
 

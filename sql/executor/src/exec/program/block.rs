@@ -47,7 +47,7 @@ impl Entries {
 
 /// The columns of a block.
 #[derive(Clone, Debug, Default)]
-pub struct Block {
+pub(crate) struct Block {
     /// How many rows.
     pub rows: usize,
     columns: Vec<(Source, Arc<Column>)>,
@@ -83,7 +83,7 @@ impl Block {
 }
 
 /// What a program reads of blocks.
-pub struct Wanted {
+pub(crate) struct Wanted {
     reader: EntryReader,
     /// Where each column of the reader comes from.
     sources: Vec<Source>,

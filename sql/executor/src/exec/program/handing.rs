@@ -11,7 +11,7 @@ use crate::exec::value;
 use crate::types::Datum;
 
 /// See above.
-pub struct Handing {
+pub(crate) struct Handing {
     /// It is to come as bytes as well.
     pub digested: bool,
     /// Memory that it takes, blocks aside.

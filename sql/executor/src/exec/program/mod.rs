@@ -66,7 +66,7 @@ const PACKED_ROWS_BYTES: Threshold<usize> = thresholds::PACKED_ROWS_BYTES.lowere
 
 /// A program as it travels.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct ScanProgram {
+pub(crate) struct ScanProgram {
     reader: EntryReader,
     filter: Option<WireExpr>,
     aggregate: Option<WireAggregate>,
@@ -461,7 +461,7 @@ impl Program for Run {
 }
 
 /// What a program has put out as bytes, as rows of `width` datums.
-pub fn decoded(output: &[(Key, Bytes)], width: usize) -> Result<RowBatch> {
+pub(crate) fn decoded(output: &[(Key, Bytes)], width: usize) -> Result<RowBatch> {
     let mut batch = RowBatch::with_capacity(width, output.len());
     for (_, bytes) in output {
         ScanProgram::decode(bytes, &mut batch)?;

@@ -9,7 +9,7 @@ use crate::plan::walk;
 use crate::types::{DataType, Datum};
 
 /// See above.
-pub struct Sieve {
+pub(crate) struct Sieve {
     reader: EntryReader,
     filter: Expr,
     row: Vec<Datum>,

@@ -8,7 +8,7 @@ use super::*;
 use crate::catalog::descriptor::*;
 use crate::exec::tests::fixture::{call, col, column, function, index, op};
 
-pub const TYPES: [DataType; 8] =
+pub(crate) const TYPES: [DataType; 8] =
     [DataType::INT4, DataType::INT4, DataType::INT8, DataType::FLOAT8, DataType::TEXT, DataType::NUMERIC, DataType::DATE, DataType::BOOL];
 
 /// `id` and one column of each type, of which each entry has all.
@@ -28,7 +28,7 @@ pub(super) fn table() -> TableDescriptor {
 }
 
 /// A value of a type, of few or of many.
-pub fn datum(ty: DataType) -> BoxedStrategy<Datum> {
+pub(crate) fn datum(ty: DataType) -> BoxedStrategy<Datum> {
     let some = match ty {
         DataType::INT4 => prop_oneof![6 => -3..9, 1 => select(vec![i32::MIN, i32::MAX, 70_000])].prop_map(Datum::Int4).boxed(),
         DataType::INT8 => prop_oneof![6 => -3..9_i64, 1 => select(vec![i64::MIN, i64::MAX])].prop_map(Datum::Int8).boxed(),
@@ -55,7 +55,7 @@ fn leaf(ty: DataType) -> BoxedStrategy<Expr> {
 }
 
 /// An expression of a type, which may fail.
-pub fn expr(ty: DataType, depth: u32) -> BoxedStrategy<Expr> {
+pub(crate) fn expr(ty: DataType, depth: u32) -> BoxedStrategy<Expr> {
     if depth == 0 {
         return leaf(ty);
     }
@@ -93,7 +93,7 @@ pub fn expr(ty: DataType, depth: u32) -> BoxedStrategy<Expr> {
     prop_oneof![7 => plain, 2 => chosen].boxed()
 }
 
-pub fn aggregate() -> impl Strategy<Value = AggregateCall> {
+pub(crate) fn aggregate() -> impl Strategy<Value = AggregateCall> {
     let of = |names: &'static [&'static str], ty| (select(names), expr(ty, 1)).prop_map(|(name, arg)| call(name, vec![arg]));
     let plain = prop_oneof![
         Just(call("count", Vec::new())),

@@ -27,11 +27,11 @@ const COMPUTED_BYTES_MAX: usize = 1 << 20;
 
 /// A function by identity.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct WireFunction(u32, String);
+pub(crate) struct WireFunction(u32, String);
 
 /// [`Expr`], serializable.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum WireExpr {
+pub(crate) enum WireExpr {
     Const(#[serde(with = "value::serde_datum")] Datum, DataType),
     Column(u32, DataType),
     Call(WireFunction, Vec<WireExpr>, DataType),
@@ -54,13 +54,13 @@ pub enum WireExpr {
 
 /// What a converted expression needs at the leaseholder.
 #[derive(Debug, Default)]
-pub struct Needs {
+pub(crate) struct Needs {
     /// Stable functions or casts: the session travels along.
     pub session: bool,
 }
 
 /// Whether a function may run at a leaseholder: no state, no catalog.
-pub fn pushable(function: &FunctionDef, needs: &mut Needs) -> bool {
+pub(crate) fn pushable(function: &FunctionDef, needs: &mut Needs) -> bool {
     // What has no OID cannot be named to a leaseholder, and helper functions of `information_schema` may read the catalog.
     if function.oid == 0 || function.name.starts_with("_pg_") {
         return false;

@@ -24,7 +24,7 @@ use crate::plan::node::{Aggregate, AggregatePhase, Node, Plan};
 use crate::types::Datum;
 
 /// The operator for an aggregation.
-pub fn open(input: Box<dyn Operator>, aggregate: &Aggregate) -> Box<dyn Operator> {
+pub(crate) fn open(input: Box<dyn Operator>, aggregate: &Aggregate) -> Box<dyn Operator> {
     if aggregate.sorted && aggregate.sets.is_empty() && !aggregate.groups.is_empty() {
         Box::new(SortedAggregate { input, current: None, done: false, calls_in_order: false })
     } else if may_be_presorted(aggregate) {
@@ -88,7 +88,7 @@ impl<'p> Prepared<'p> {
 }
 
 /// Hash aggregation.
-pub struct HashAggregate {
+pub(crate) struct HashAggregate {
     input: Box<dyn Operator>,
     started: bool,
     output: Option<std::vec::IntoIter<RowBatch>>,
@@ -278,7 +278,7 @@ impl Operator for HashAggregate {
 }
 
 /// Aggregation of input sorted by the groups.
-pub struct SortedAggregate {
+pub(crate) struct SortedAggregate {
     input: Box<dyn Operator>,
     current: Option<(Vec<Datum>, Vec<CallState>)>,
     done: bool,

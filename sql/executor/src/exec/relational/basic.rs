@@ -24,13 +24,13 @@ use crate::plan::node::{Node, Plan};
 use crate::types::Datum;
 
 /// A plan node that its operator was not opened for: a bug.
-pub fn mismatch() -> SqlError {
+pub(crate) fn mismatch() -> SqlError {
     SqlError::internal("an operator was given another plan node than it was opened for")
 }
 
 /// One row without columns.
 #[derive(Default)]
-pub struct OneRow {
+pub(crate) struct OneRow {
     done: bool,
 }
 
@@ -49,7 +49,7 @@ impl Operator for OneRow {
 }
 
 /// No row.
-pub struct Empty;
+pub(crate) struct Empty;
 
 #[async_trait]
 impl Operator for Empty {
@@ -71,7 +71,7 @@ pub struct Values {
 
 impl Values {
     /// At the first row.
-    pub fn new(rows: &[Vec<Expr>]) -> Self {
+    pub(crate) fn new(rows: &[Vec<Expr>]) -> Self {
         Values { position: 0, end: rows.len(), suspends: walk::any_suspends(rows.iter().flatten()) }
     }
 }
@@ -112,7 +112,7 @@ impl Operator for Values {
 }
 
 /// Rows that pass.
-pub struct Filter {
+pub(crate) struct Filter {
     input: Box<dyn Operator>,
     suspends: bool,
     /// It calls volatile functions of the session: for no more rows than it takes to find the wanted ones.
@@ -210,7 +210,7 @@ impl Columnar for Filter {
 }
 
 /// Computed columns.
-pub struct Project {
+pub(crate) struct Project {
     input: Box<dyn Operator>,
     suspends: bool,
     /// It calls functions that change something (`nextval`): for no more rows than are wanted.
@@ -322,7 +322,7 @@ impl Columnar for Project {
 }
 
 /// All rows of all inputs.
-pub struct Append {
+pub(crate) struct Append {
     inputs: Vec<Box<dyn Operator>>,
     position: usize,
 }
@@ -360,7 +360,7 @@ impl Operator for Append {
 }
 
 /// Keeps the figures of a node for `EXPLAIN ANALYZE`.
-pub struct Instrumented {
+pub(crate) struct Instrumented {
     inner: Box<dyn Operator>,
     started: bool,
     /// Memory that others held when it began.

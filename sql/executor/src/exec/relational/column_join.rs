@@ -57,7 +57,7 @@ impl Join<'_> {
 }
 
 /// A join under way.
-pub struct ColumnJoin {
+pub(crate) struct ColumnJoin {
     table: Matches,
     probe: Option<Probe>,
     /// Values of the first key on the right, if there are few rows and it is a column; whoever tells them takes them.
@@ -67,7 +67,7 @@ pub struct ColumnJoin {
 
 /// What a right side does that does not fit into memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Room {
+pub(crate) enum Room {
     /// It is given back.
     Budget,
     /// It is taken all the same.
@@ -75,7 +75,7 @@ pub enum Room {
 }
 
 /// What has come of reading the right side.
-pub enum Built {
+pub(crate) enum Built {
     /// It is there.
     Table(Box<ColumnJoin>),
     /// The join has to be done row by row.
@@ -84,7 +84,7 @@ pub enum Built {
 
 /// The part of an input that was read before it was clear that the join cannot use columns.
 #[derive(Debug, Default)]
-pub struct Read {
+pub(crate) struct Read {
     /// Its first rows.
     pub batches: VecDeque<Batch>,
     /// These are all rows of the input.

@@ -18,7 +18,7 @@ use crate::plan::expr::Expr;
 use crate::plan::node::{FrameBound, Node, Plan, WindowCall};
 
 /// State of a `Window` with parameters.
-pub struct CountedWindow {
+pub(crate) struct CountedWindow {
     /// Until it begins.
     input: Option<Box<dyn Operator>>,
     /// The plan with values in place of the parameters, and what runs it.

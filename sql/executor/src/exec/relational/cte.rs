@@ -21,7 +21,7 @@ use crate::plan::node::{Node, Plan};
 use crate::types::Datum;
 
 /// One CTE's rows so far, and the operator that makes more.
-pub struct CteBuffer {
+pub(crate) struct CteBuffer {
     plan: Arc<Plan>,
     /// How often the CTE was made anew: a WITH in a subquery is, for every row around it that matters.
     pub round: i64,
@@ -71,7 +71,7 @@ async fn pull(cte: usize, index: usize, cx: &mut ExecContext<'_>) -> Result<Opti
 }
 
 /// State of a `With`.
-pub struct With {
+pub(crate) struct With {
     body: Box<dyn Operator>,
     started: bool,
 }
@@ -168,7 +168,7 @@ impl Operator for With {
 
 /// State of a `CteScan`.
 #[derive(Default)]
-pub struct CteScan {
+pub(crate) struct CteScan {
     position: usize,
 }
 
@@ -183,7 +183,7 @@ impl Operator for CteScan {
 }
 
 /// State of a `RecursiveUnion`.
-pub struct RecursiveUnion {
+pub(crate) struct RecursiveUnion {
     current: Box<dyn Operator>,
     in_step: bool,
     done: bool,
@@ -241,7 +241,7 @@ impl Operator for RecursiveUnion {
 
 /// State of a `WorkTable`.
 #[derive(Default)]
-pub struct WorkTable {
+pub(crate) struct WorkTable {
     rows: Option<Arc<Vec<RowBatch>>>,
     position: usize,
 }

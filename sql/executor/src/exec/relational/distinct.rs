@@ -24,7 +24,7 @@ use crate::plan::node::{Node, Plan};
 use crate::types::Datum;
 
 /// Rows seen so far; past the budget, rows not yet seen are put aside on disk.
-pub struct DistinctSet {
+pub(crate) struct DistinctSet {
     seen: value::KeyMap,
     reservation: Reservation,
     overflow: Option<Partitions>,
@@ -137,7 +137,7 @@ impl Exact {
 }
 
 /// State of a `Distinct`.
-pub struct Distinct {
+pub(crate) struct Distinct {
     input: Box<dyn Operator>,
     rest: Rest,
     begun: bool,
@@ -254,7 +254,7 @@ impl Columnar for Distinct {
 }
 
 /// State of a `DistinctOn`.
-pub struct DistinctOn {
+pub(crate) struct DistinctOn {
     input: Box<dyn Operator>,
     /// Keys of the last row.
     last: Option<Vec<Datum>>,

@@ -19,7 +19,7 @@ use crate::plan::node::{AggregateCall, AggregatePhase};
 use crate::types::{DataType, Datum};
 
 /// One call, resolved against the projected row.
-pub struct CallSpec {
+pub(crate) struct CallSpec {
     new: fn(&[DataType]) -> Box<dyn Accumulator>,
     types: Vec<DataType>,
     args: Range<usize>,
@@ -45,7 +45,7 @@ pub(super) fn key_types(call: &AggregateCall) -> Option<std::sync::Arc<[DataType
 }
 
 /// The calls of an aggregation, and the expressions that make the projected row.
-pub struct GroupSpec<'p> {
+pub(crate) struct GroupSpec<'p> {
     /// Number of group columns.
     pub groups: usize,
     /// The calls.
@@ -153,7 +153,7 @@ impl GroupSpec<'_> {
 }
 
 /// One call's state in one group.
-pub struct CallState {
+pub(crate) struct CallState {
     accumulator: Box<dyn Accumulator>,
     /// With DISTINCT or ORDER BY.
     held: Option<Box<Held>>,
@@ -260,7 +260,7 @@ impl CallSpec {
 }
 
 /// Groups by key, with the states of all calls.
-pub struct Groups {
+pub(crate) struct Groups {
     keys: value::KeyMap,
     states: Vec<CallState>,
 }

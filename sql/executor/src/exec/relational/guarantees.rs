@@ -24,7 +24,7 @@ const CHECKED_ROWS_MAX: usize = 4096;
 const KEY_BYTES_MAX: usize = 256 << 10;
 
 /// An operator whose rows are checked.
-pub struct Checked {
+pub(crate) struct Checked {
     inner: Box<dyn Operator>,
     seen: Seen,
 }

@@ -113,7 +113,7 @@ struct Parts {
 }
 
 /// State of a `HashJoin`.
-pub struct HashJoin {
+pub(crate) struct HashJoin {
     left: Box<dyn Operator>,
     right: Box<dyn Operator>,
     /// Left rows that were read before the right side, to know their keys.
@@ -490,7 +490,7 @@ async fn with_keys(mut part: SpillReader, side: &Plan, keys: &[&Expr], cx: &mut 
 }
 
 /// Whether a joined row passes a condition.
-pub async fn passes(condition: &Expr, suspends: bool, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<bool> {
+pub(crate) async fn passes(condition: &Expr, suspends: bool, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<bool> {
     if suspends {
         return Ok(matches!(subquery::eval_suspending(condition, row, cx).await?, Datum::Bool(true)));
     }

@@ -9,7 +9,7 @@ use crate::types::{DataType, Datum, ordering};
 use crate::value::KeyMap;
 
 /// See above.
-pub enum Held {
+pub(crate) enum Held {
     /// ORDER BY: all rows.
     Rows(Rows),
     /// DISTINCT: different arguments.
@@ -30,7 +30,7 @@ pub struct Rows {
 
 impl Rows {
     /// None, of `width` datums each.
-    pub fn new(width: usize) -> Self {
+    pub(crate) fn new(width: usize) -> Self {
         Rows { width, datums: Vec::new() }
     }
 
@@ -63,7 +63,7 @@ fn insert(known: &mut KeyMap, args: &[Datum]) -> usize {
 
 /// Whether a row is for the accumulator now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Taken {
+pub(crate) enum Taken {
     /// It is.
     Now,
     /// It was kept, and takes so many bytes, or it counts for nothing.

@@ -32,7 +32,7 @@ pub(crate) async fn count_of(expr: &Expr, cx: &mut ExecContext<'_>) -> Result<Op
 }
 
 /// State of a `Limit`.
-pub struct Limit {
+pub(crate) struct Limit {
     input: Box<dyn Operator>,
     started: bool,
     skip: u64,

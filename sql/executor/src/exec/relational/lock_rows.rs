@@ -68,14 +68,14 @@ impl Pace {
 }
 
 /// Between an operator and an input that locks rows or reads ahead, where the two do not keep the same pace.
-pub struct Paced {
+pub(crate) struct Paced {
     input: Box<dyn Operator>,
     takes: Takes,
 }
 
 /// How an operator takes the rows of an input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Takes {
+pub(crate) enum Takes {
     /// All of them, before it yields anything.
     All,
     /// One may give it any number of rows.
@@ -134,7 +134,7 @@ impl Operator for Paced {
 }
 
 /// State of a `LockRows`.
-pub struct LockRows {
+pub(crate) struct LockRows {
     input: Box<dyn Operator>,
     /// Rows read and not locked yet: those of `read` from `next` on.
     read: RowBatch,

@@ -31,7 +31,7 @@ use crate::plan::node::{JoinKind, Node, Plan, Scan};
 use crate::plan::region_key::region_of;
 
 /// State of a `LookupJoin`.
-pub struct LookupJoin {
+pub(crate) struct LookupJoin {
     left: Box<dyn Operator>,
     filter_suspends: bool,
     current: Option<Current>,

@@ -81,7 +81,7 @@ impl Cursor {
 }
 
 /// State of a `MergeJoin`.
-pub struct MergeJoin {
+pub(crate) struct MergeJoin {
     left: Cursor,
     right: Cursor,
     started: bool,

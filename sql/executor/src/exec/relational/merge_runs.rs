@@ -89,7 +89,7 @@ pub struct Merge {
 
 impl Merge {
     /// Of runs whose rows begin with the keys of `orders`.
-    pub fn new(orders: Arc<[Order]>, runs: Vec<SpillReader>) -> Result<Self> {
+    pub(crate) fn new(orders: Arc<[Order]>, runs: Vec<SpillReader>) -> Result<Self> {
         let (mut heads, mut heap) = (Vec::with_capacity(runs.len()), Vec::with_capacity(runs.len()));
         for run in runs {
             let mut head = Head { run, rows: RowBatch::default(), at: 0, word: Word { value: 0, decides: true } };

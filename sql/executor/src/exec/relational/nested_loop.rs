@@ -19,7 +19,7 @@ use crate::exec::{Operator, open_node, walk};
 use crate::plan::node::{JoinKind, Node, Plan};
 
 /// State of a `NestedLoop`.
-pub struct NestedLoop {
+pub(crate) struct NestedLoop {
     left: Box<dyn Operator>,
     analyze: bool,
     rows: RowBatch,

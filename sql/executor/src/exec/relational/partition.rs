@@ -8,10 +8,10 @@ use crate::types::Datum;
 /// Parts of one split.
 pub(crate) const PARTITIONS: usize = 16;
 /// How often a join or a set operation splits its rows. Among 16⁶ parts, one that is still too large has rows of one key.
-pub const LEVELS_MAX: u32 = 6;
+pub(crate) const LEVELS_MAX: u32 = 6;
 
 /// Rows being split.
-pub struct Partitions {
+pub(crate) struct Partitions {
     writers: Vec<Option<SpillWriter>>,
     width: usize,
     area: SpillArea,

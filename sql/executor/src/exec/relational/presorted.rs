@@ -193,7 +193,7 @@ enum Running {
 }
 
 /// State of an `Aggregate` that may be done in this way.
-pub struct Presorted {
+pub(crate) struct Presorted {
     /// Until it begins.
     input: Option<Box<dyn Operator>>,
     running: Option<Running>,

@@ -54,7 +54,7 @@ impl Numbers {
 }
 
 /// State of a `Window` that gives nothing but ranks.
-pub struct Ranks {
+pub(crate) struct Ranks {
     input: Box<dyn Operator>,
     /// Keys and numbers of the last row.
     last: Option<(Vec<Datum>, Numbers)>,
@@ -62,7 +62,7 @@ pub struct Ranks {
 }
 
 /// Whether a key is the same in two rows.
-pub fn is_same(key: &Operand<'_>, a: usize, b: usize) -> bool {
+pub(crate) fn is_same(key: &Operand<'_>, a: usize, b: usize) -> bool {
     match key {
         Operand::Column(column) => column.compare(a, b).is_eq(),
         key => value::equal_rows(&[key.datum(a, a)], &[key.datum(b, b)]),

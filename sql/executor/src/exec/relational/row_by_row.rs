@@ -64,7 +64,7 @@ pub(crate) fn must_interleave(plan: &Plan) -> bool {
 }
 
 /// The rows of an operator, one in each batch.
-pub struct RowByRow {
+pub(crate) struct RowByRow {
     input: Box<dyn Operator>,
     batch: RowBatch,
     next: usize,

@@ -226,7 +226,7 @@ impl Running<'_> {
 type Ahead = (RowBatch, RowBatch, usize);
 
 /// State of such a `Window`.
-pub struct RunningWindow {
+pub(crate) struct RunningWindow {
     input: Box<dyn Operator>,
     ahead: Option<Ahead>,
     /// Partition and order keys of the last row.

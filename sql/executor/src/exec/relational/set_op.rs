@@ -69,7 +69,7 @@ impl Counts {
 }
 
 /// State of a `SetOp`.
-pub struct SetOp {
+pub(crate) struct SetOp {
     left: Box<dyn Operator>,
     right: Box<dyn Operator>,
     counts: Option<Counts>,

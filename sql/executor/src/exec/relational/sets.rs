@@ -98,7 +98,7 @@ fn record(row: Vec<Datum>, names: &Option<Arc<Array>>) -> Datum {
 }
 
 /// A function in FROM.
-pub struct FunctionScan {
+pub(crate) struct FunctionScan {
     rows: Option<FunctionRows>,
     suspends: bool,
 }
@@ -184,7 +184,7 @@ impl Operator for FunctionScan {
 }
 
 /// Set-returning calls in a select list, and `ROWS FROM`: as many rows as the longest set, the others padded with NULL.
-pub struct ProjectSet {
+pub(crate) struct ProjectSet {
     input: Box<dyn Operator>,
     current: Option<(RowBatch, usize)>,
     /// The present input row, taken apart.

@@ -33,7 +33,7 @@ const SORTED_COLUMN_ROWS: Threshold<usize> = thresholds::SORTED_COLUMN_ROWS.lowe
 
 /// Direction and NULL placement of one key.
 #[derive(Clone, Copy, Debug)]
-pub struct Order {
+pub(crate) struct Order {
     /// DESC.
     pub descending: bool,
     /// NULLS FIRST.
@@ -103,7 +103,7 @@ const RUN_BYTES_MIN: usize = 32 << 20;
 const MERGED_ROWS_BYTES: usize = 32 << 20;
 
 /// Sorts rows that are `keys ++ payload`, in bounded memory.
-pub struct Sorter {
+pub(crate) struct Sorter {
     orders: Arc<[Order]>,
     width: usize,
     rows: Vec<Box<[Datum]>>,
@@ -265,7 +265,7 @@ impl Sorter {
 }
 
 /// Rows in order.
-pub enum Sorted {
+pub(crate) enum Sorted {
     /// In columns, without their keys.
     Columns(InOrder),
     /// Never left memory.
@@ -294,7 +294,7 @@ impl Sorted {
 }
 
 /// State of a `Sort`.
-pub struct Sort {
+pub(crate) struct Sort {
     input: Box<dyn Operator>,
     sorted: Option<Sorted>,
     left: Option<u64>,

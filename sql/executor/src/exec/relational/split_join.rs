@@ -40,7 +40,7 @@ struct Pair {
 }
 
 /// Such a join under way.
-pub struct SplitJoin {
+pub(crate) struct SplitJoin {
     pairs: Vec<Pair>,
     running: Option<(Box<ColumnJoin>, Part)>,
     /// The left and right parts that splitting cannot make fit. The caller joins them in blocks.

@@ -25,7 +25,7 @@ use crate::types::{DataType, Datum};
 const EQUALITIES: [&str; 5] = ["oideq", "nameeq", "texteq", "nameeqtext", "texteqname"];
 
 /// State of a `SystemScan`.
-pub struct SystemScan {
+pub(crate) struct SystemScan {
     rows: Option<std::vec::IntoIter<Vec<Datum>>>,
     asked: Vec<Asked>,
     suspends: bool,
@@ -104,7 +104,7 @@ pub(super) fn selects_schemas(plan: &Plan) -> bool {
 }
 
 /// The input column that an expression is, casts that keep names and identifiers what they are aside.
-pub fn plain_column(expr: &Expr) -> Option<usize> {
+pub(crate) fn plain_column(expr: &Expr) -> Option<usize> {
     match expr {
         Expr::Column { ordinal, .. } => Some(*ordinal),
         Expr::Cast { input, from, to, typmod: -1, .. } => {

@@ -28,7 +28,7 @@ const ROWS_A_VALIDATED_LOOKUP: u64 = 2;
 const LOOKUPS_MIN: Threshold<u64> = thresholds::LOOKUPS_MIN.lowered_if(cfg!(test));
 
 /// A look-up join that has turned to the whole table.
-pub struct WholeTable {
+pub(crate) struct WholeTable {
     plan: Plan,
     /// What must be equal, over its rows.
     keys: Vec<Expr>,

@@ -16,7 +16,7 @@ use crate::plan::node::{Node, Plan, SortKey, WindowCall};
 use crate::types::Datum;
 
 /// State of a `Window`.
-pub struct Window {
+pub(crate) struct Window {
     input: Box<dyn Operator>,
     /// Rows of the partition at hand, and what was computed over them.
     rows: RowBatch,

@@ -13,7 +13,7 @@ use crate::plan::node::{Frame, FrameBound, FrameExclusion, FrameUnit, SortKey};
 use crate::types::{DataType, Datum, Interval, Numeric};
 
 /// Groups of rows with equal order keys.
-pub struct Peers {
+pub(crate) struct Peers {
     /// First row of each group, and the number of rows at the end.
     starts: Vec<usize>,
     /// Group of each row.
@@ -50,11 +50,11 @@ impl Peers {
 }
 
 /// Rows from the first to before the second; none if they are equal.
-pub type Stretch = (usize, usize);
+pub(crate) type Stretch = (usize, usize);
 
 /// The frame of each row.
 #[derive(Default)]
-pub struct Bounds {
+pub(crate) struct Bounds {
     frames: Vec<Stretch>,
     /// With EXCLUDE: what is left of each frame.
     parts: Option<Vec<[Stretch; 3]>>,
@@ -157,7 +157,7 @@ fn count(offset: &Datum) -> usize {
 }
 
 /// The frames of all rows of a partition.
-pub async fn frames(
+pub(crate) async fn frames(
     frame: &Frame,
     computed: &RowBatch,
     partition: usize,

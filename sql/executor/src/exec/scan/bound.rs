@@ -25,7 +25,7 @@ use crate::types::{Array, DataType, Datum};
 
 /// What a scan is told.
 #[derive(Debug)]
-pub struct Bound {
+pub(crate) struct Bound {
     /// A column of the scan, or its distance from a vector.
     value: Expr,
     wanted: Wanted,
@@ -41,12 +41,12 @@ enum Wanted {
 }
 
 /// Joins tell this many keys at most.
-pub const KEYS_MAX: usize = 256;
+pub(crate) const KEYS_MAX: usize = 256;
 /// A scan is told keys only if it returns so many times as many rows as the join.
 const FEWER: f64 = 4.0;
 
 /// Takes back what an earlier run of the same join may have told a scan that never began.
-pub fn forget_keys(left: &Plan, key: &Expr, cx: &mut ExecContext<'_>) {
+pub(crate) fn forget_keys(left: &Plan, key: &Expr, cx: &mut ExecContext<'_>) {
     if let (false, Expr::Column { ordinal, .. }) = (cx.state.bounds.is_empty(), key)
         && let Some((scan, _)) = origin(left, *ordinal)
     {
@@ -67,7 +67,7 @@ pub(crate) fn tell_keys(left: &Plan, key: &Expr, joined: f64, keys: Vec<Datum>, 
 }
 
 /// The scan that a sort's first key comes from.
-pub struct Bounded {
+pub(crate) struct Bounded {
     scan: usize,
     value: Expr,
     order: Order,

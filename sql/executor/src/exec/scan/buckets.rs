@@ -18,7 +18,7 @@ impl IndexLayout {
     /// Fills in the bucket of a key that has all columns up to the one that decides it, or the shard of one that has exactly the key columns.
     /// Leaves the keys of other indexes as they are.
     #[inline]
-    pub fn set_bucket(&self, key: &mut [u8]) -> Result<()> {
+    pub(crate) fn set_bucket(&self, key: &mut [u8]) -> Result<()> {
         match (self.buckets, self.shards) {
             (None, None) => Ok(()),
             (Some(buckets), _) => self.write_bucket(buckets, key),
@@ -81,12 +81,12 @@ impl IndexLayout {
     }
 
     /// Whether a key is one of this index.
-    pub fn has_key(&self, key: &[u8]) -> bool {
+    pub(crate) fn has_key(&self, key: &[u8]) -> bool {
         ordinary_key(key).starts_with(ordinary_key(self.prefix_without_shard()))
     }
 
     /// Whether the index is co-located.
-    pub fn has_buckets(&self) -> bool {
+    pub(crate) fn has_buckets(&self) -> bool {
         self.buckets.is_some()
     }
 

@@ -43,7 +43,7 @@ const NO_COLUMN: u32 = 1 << 31;
 
 /// A column as part of an index key.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct KeyPart {
+pub(crate) struct KeyPart {
     /// Column id.
     pub column: u32,
     /// Place in the table's row.
@@ -109,29 +109,29 @@ pub(crate) fn folded_key(text: Expr, locale: &str) -> Expr {
 #[derive(Clone, Debug)]
 pub struct IndexLayout {
     /// Index id.
-    pub id: u32,
+    pub(crate) id: u32,
     /// Whether it holds the rows.
-    pub primary: bool,
+    pub(crate) primary: bool,
     /// Whether two rows may not share a key.
-    pub unique: bool,
+    pub(crate) unique: bool,
     /// Whether NULLs count as equal there.
     nulls_equal: bool,
     /// Whether a key column stands for an expression, which rows are stored without.
-    pub computed: bool,
+    pub(crate) computed: bool,
     /// Prefix of all its entries, but for their bucket or shard if they have one.
-    pub prefix: Vec<u8>,
+    pub(crate) prefix: Vec<u8>,
     pub(super) buckets: Option<Buckets>,
     pub(super) shards: Option<Shards>,
     /// Key columns.
-    pub keys: Vec<KeyPart>,
+    pub(crate) keys: Vec<KeyPart>,
     /// Primary key columns, as they are appended.
-    pub suffix: Vec<KeyPart>,
+    pub(crate) suffix: Vec<KeyPart>,
     /// Columns in the value by ascending id, with place in the row and whether NULL is written out. Those of the primary key of a unique index stand in
     /// `suffix_values`.
     values: Vec<ValuePart>,
     suffix_values: Vec<ValuePart>,
     /// For an inverted index: the keys that its terms are made of. `keys` then has only the number of the partition, if there is one.
-    pub terms: Vec<TermKey>,
+    pub(crate) terms: Vec<TermKey>,
     /// For a vector index: what its one term is computed with.
     vectors: Option<(Metric, Option<Arc<Codebook>>)>,
 }
@@ -215,7 +215,7 @@ impl IndexLayout {
     }
 
     /// Whether an entry of this index gives this column.
-    pub fn holds(&self, column: u32) -> bool {
+    pub(crate) fn holds(&self, column: u32) -> bool {
         self.keys.iter().chain(&self.suffix).any(|k| k.column == column)
             || self.values.iter().any(|v| v.column == column)
             || self.terms.iter().any(|t| t.column == column)
@@ -227,14 +227,14 @@ impl IndexLayout {
     }
 
     /// The key of a row's entry.
-    pub fn key(&self, row: &[Datum]) -> Result<Bytes> {
+    pub(crate) fn key(&self, row: &[Datum]) -> Result<Bytes> {
         let mut key = Vec::with_capacity(self.prefix.len() + 10 * (self.keys.len() + self.suffix.len()));
         self.put_key(row, &mut key)?;
         Ok(key.into())
     }
 
     /// Appends the key of a row's entry.
-    pub fn put_key(&self, row: &[Datum], out: &mut Vec<u8>) -> Result<()> {
+    pub(crate) fn put_key(&self, row: &[Datum], out: &mut Vec<u8>) -> Result<()> {
         let start = out.len();
         out.extend_from_slice(&self.prefix);
         for part in &self.keys {
@@ -326,7 +326,7 @@ impl IndexLayout {
     }
 
     /// The value of a row's entry.
-    pub fn value(&self, row: &[Datum]) -> Bytes {
+    pub(crate) fn value(&self, row: &[Datum]) -> Bytes {
         self.written(row, value::RowWriter::new()).into()
     }
 
@@ -403,7 +403,7 @@ struct Missing(#[serde(with = "value::serde_datum")] Datum);
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct EntryReader {
     /// Columns read.
-    pub width: usize,
+    pub(crate) width: usize,
     prefix: usize,
     keys: Vec<(KeyPart, SmallVec<[usize; 2]>)>,
     suffix: Vec<(KeyPart, SmallVec<[usize; 2]>)>,
@@ -416,7 +416,7 @@ pub struct EntryReader {
 
 impl EntryReader {
     /// What a read of these columns depends on (C3).
-    pub fn dependency(&self) -> Columns {
+    pub(crate) fn dependency(&self) -> Columns {
         if self.wanted.is_empty() { Columns::Existence } else { Columns::Some(self.wanted.iter().map(|w| w.0).collect()) }
     }
 
@@ -440,7 +440,7 @@ impl EntryReader {
     }
 
     /// A reader of some of the columns, in the order of `slots`.
-    pub fn only(&self, slots: &[usize]) -> EntryReader {
+    pub(crate) fn only(&self, slots: &[usize]) -> EntryReader {
         let place = |slot: &usize| slots.iter().position(|s| s == slot);
         let part = |(part, of): &(KeyPart, SmallVec<[usize; 2]>)| (part.clone(), of.iter().filter_map(place).collect());
         let values =
@@ -582,6 +582,6 @@ fn corrupt(what: &str) -> SqlError {
 }
 
 /// An index of a table by id.
-pub fn index_of(table: &TableDescriptor, id: u32) -> Result<&IndexDescriptor> {
+pub(crate) fn index_of(table: &TableDescriptor, id: u32) -> Result<&IndexDescriptor> {
     table.all_indexes().find(|i| i.id == id).ok_or_else(|| SqlError::internal(format!("the table has no index {id}")))
 }

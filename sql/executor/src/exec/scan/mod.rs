@@ -74,7 +74,7 @@ const COLUMN_SCAN_ROWS: Threshold<f64> = thresholds::COLUMN_SCAN_ROWS.lowered_if
 const AHEAD_ROWS: u64 = 16;
 
 /// State of a `Scan`.
-pub struct ScanOperator {
+pub(crate) struct ScanOperator {
     state: Option<Box<Started>>,
     filter_suspends: bool,
     waiting: WaitingRows,
@@ -85,7 +85,7 @@ pub struct ScanOperator {
 }
 
 /// What a scan reads, with layouts resolved.
-pub struct Access {
+pub(crate) struct Access {
     /// The index.
     pub layout: IndexLayout,
     /// From entries to output rows (or to the primary key, when rows are fetched).

@@ -17,10 +17,10 @@ const UNORDERED_WAITS: usize = 8;
 
 /// One lookup of rows in all regions.
 pub(in crate::exec) struct Lookup<'a> {
-    pub columns: &'a Columns,
-    pub lock: Locking,
+    pub(crate) columns: &'a Columns,
+    pub(crate) lock: Locking,
     /// At most this many of the keys exist.
-    pub rows: usize,
+    pub(crate) rows: usize,
 }
 
 impl Lookup<'_> {

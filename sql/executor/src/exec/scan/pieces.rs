@@ -44,7 +44,7 @@ impl Piece {
 }
 
 /// See above.
-pub struct Pieces {
+pub(crate) struct Pieces {
     tasks: usize,
     queue: VecDeque<Piece>,
 }

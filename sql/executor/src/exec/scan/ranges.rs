@@ -14,7 +14,7 @@ use crate::types::Datum;
 
 /// A stretch of an index.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Stretch {
+pub(crate) enum Stretch {
     /// The one entry with this key, if it is there.
     Point(Bytes),
     /// All entries in a span.
@@ -48,7 +48,7 @@ impl Stretch {
 }
 
 /// Appends the stretches of `range`, whose expressions see `row`; in the order of the index, or bucket by bucket.
-pub fn stretches(layout: &IndexLayout, range: &IndexRange, row: &[Datum], cx: &mut EvalCx<'_>, out: &mut Vec<Stretch>) -> Result<()> {
+pub(crate) fn stretches(layout: &IndexLayout, range: &IndexRange, row: &[Datum], cx: &mut EvalCx<'_>, out: &mut Vec<Stretch>) -> Result<()> {
     let mut prefix = layout.prefix.clone();
     let last = range.equal.len().checked_sub(1).filter(|_| range.any);
     for (at, expr) in range.equal.iter().enumerate() {
@@ -156,6 +156,6 @@ fn finish(
 }
 
 /// The whole of an index that is not co-located.
-pub fn whole(layout: &IndexLayout) -> Stretch {
+pub(crate) fn whole(layout: &IndexLayout) -> Stretch {
     Stretch::Span(Span::prefix(layout.prefix_without_shard().to_vec()))
 }

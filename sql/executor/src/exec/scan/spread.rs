@@ -13,7 +13,7 @@ use crate::exec::context::ExecContext;
 pub(crate) const PARTS_AT_ONCE: usize = 128;
 
 /// Whether another node leads some of these stretches, and it may take more than one request to read them. Points without a program are one request anyway.
-pub fn is_worth_it(stretches: &[Stretch], has_program: bool, cx: &ExecContext<'_>) -> bool {
+pub(crate) fn is_worth_it(stretches: &[Stretch], has_program: bool, cx: &ExecContext<'_>) -> bool {
     let is_far = |stretch: &Stretch| match stretch {
         Stretch::Span(span) => cx.txn.is_elsewhere(span),
         Stretch::Point(key) => has_program && stretches.len() > 1 && cx.txn.is_elsewhere(&Span::point(key.clone())),
@@ -22,7 +22,7 @@ pub fn is_worth_it(stretches: &[Stretch], has_program: bool, cx: &ExecContext<'_
 }
 
 /// The same stretches in the same order, each within one range.
-pub async fn by_range(stretches: Vec<Stretch>, direction: Direction, cx: &mut ExecContext<'_>) -> Result<Vec<Stretch>> {
+pub(crate) async fn by_range(stretches: Vec<Stretch>, direction: Direction, cx: &mut ExecContext<'_>) -> Result<Vec<Stretch>> {
     let mut parts = Vec::with_capacity(stretches.len());
     for stretch in stretches {
         let Stretch::Span(span) = stretch else {

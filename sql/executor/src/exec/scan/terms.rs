@@ -59,7 +59,7 @@ struct List {
 }
 
 /// What a search has found.
-pub struct Found {
+pub(crate) struct Found {
     /// The rows, as points of the primary index in ascending order.
     pub points: Vec<Stretch>,
     /// All of them satisfy the conditions that the search comes from.
@@ -78,7 +78,7 @@ struct Reader<'a> {
 }
 
 /// What is left of a filter once a search has answered its conditions; `None`: that cannot be told.
-pub fn unanswered(filter: Option<&Expr>, search: &Search) -> Option<Option<Expr>> {
+pub(crate) fn unanswered(filter: Option<&Expr>, search: &Search) -> Option<Option<Expr>> {
     let parts = |expr: &Option<&Expr>| match expr {
         Some(Expr::And(all)) => all.clone(),
         Some(one) => vec![Expr::clone(one)],
@@ -93,7 +93,7 @@ pub fn unanswered(filter: Option<&Expr>, search: &Search) -> Option<Option<Expr>
 }
 
 /// The rows that a search finds. `None`: the table is to be read.
-pub async fn find(scan: &Scan, search: &Search, cx: &mut ExecContext<'_>) -> Result<Option<Found>> {
+pub(crate) async fn find(scan: &Scan, search: &Search, cx: &mut ExecContext<'_>) -> Result<Option<Found>> {
     let table = table_of(&scan.table)?;
     let layout = IndexLayout::new(table, index_of(table, scan.index)?)?;
     let mut is_sure = true;

@@ -25,7 +25,7 @@ pub(in crate::exec) struct PageFormat {
     template: Scan,
     access: Arc<Access>,
     /// The leaseholder does not apply the scan's filter.
-    pub is_unfiltered: bool,
+    pub(crate) is_unfiltered: bool,
 }
 
 impl PageFormat {

@@ -21,10 +21,10 @@ use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::node::*;
 use crate::types::{DataType, Datum};
 
-pub const INT4: DataType = DataType::INT4;
-pub const TEXT: DataType = DataType::TEXT;
+pub(crate) const INT4: DataType = DataType::INT4;
+pub(crate) const TEXT: DataType = DataType::TEXT;
 
-pub struct Fixture {
+pub(crate) struct Fixture {
     pub kv: Arc<Kv>,
     pub catalog: Arc<CatalogSnapshot>,
     pub budget: usize,
@@ -106,7 +106,7 @@ pub fn column(id: u32, name: &str, ty: DataType, not_null: bool) -> ColumnDescri
     }
 }
 
-pub fn index(id: u32, name: &str, unique: bool, columns: &[(u32, bool)]) -> IndexDescriptor {
+pub(crate) fn index(id: u32, name: &str, unique: bool, columns: &[(u32, bool)]) -> IndexDescriptor {
     IndexDescriptor {
         id,
         oid: 20000 + id,
@@ -290,41 +290,41 @@ pub fn plan(node: Node, types: &[DataType]) -> Plan {
     Plan { node, columns, rows: 1.0, cost: 1.0, guarantees: None }
 }
 
-pub fn col(ordinal: usize, ty: DataType) -> Expr {
+pub(crate) fn col(ordinal: usize, ty: DataType) -> Expr {
     Expr::Column { ordinal, ty }
 }
 
-pub fn int(value: i32) -> Expr {
+pub(crate) fn int(value: i32) -> Expr {
     Expr::Const { value: Datum::Int4(value), ty: INT4 }
 }
 
-pub fn null() -> Expr {
+pub(crate) fn null() -> Expr {
     Expr::Const { value: Datum::Null, ty: INT4 }
 }
 
-pub fn text(value: &str) -> Expr {
+pub(crate) fn text(value: &str) -> Expr {
     Expr::Const { value: Datum::Text(value.into()), ty: TEXT }
 }
 
-pub fn op(name: &str, left: Expr, right: Expr) -> Expr {
+pub(crate) fn op(name: &str, left: Expr, right: Expr) -> Expr {
     let call = resolve_operator(name, Some(left.ty()), right.ty()).expect("an operator").call;
     Expr::Call { function: FunctionRef(call.def), args: vec![left, right], ty: call.returns }
 }
 
-pub fn function(name: &str, args: &[DataType]) -> FunctionRef {
+pub(crate) fn function(name: &str, args: &[DataType]) -> FunctionRef {
     FunctionRef(resolve_function(name, args, false).expect("a function").def)
 }
 
-pub fn values(rows: Vec<Vec<Expr>>, types: &[DataType]) -> Plan {
+pub(crate) fn values(rows: Vec<Vec<Expr>>, types: &[DataType]) -> Plan {
     plan(Node::Values { rows }, types)
 }
 
-pub fn key(expr: Expr, descending: bool) -> SortKey {
+pub(crate) fn key(expr: Expr, descending: bool) -> SortKey {
     SortKey { expr, descending, nulls_first: descending }
 }
 
 /// A scan of all columns of a table through an index.
-pub fn scan(table: &Arc<RelationDescriptor>, index: u32, ranges: Vec<IndexRange>, filter: Option<Expr>) -> Scan {
+pub(crate) fn scan(table: &Arc<RelationDescriptor>, index: u32, ranges: Vec<IndexRange>, filter: Option<Expr>) -> Scan {
     let descriptor = table.table().expect("a table");
     Scan {
         table: table.clone(),
@@ -350,7 +350,7 @@ pub(crate) fn scan_plan(scan: Scan) -> Plan {
     plan(Node::Scan(Box::new(scan)), &types)
 }
 
-pub fn insert(table: &Arc<RelationDescriptor>, source: Plan) -> Insert {
+pub(crate) fn insert(table: &Arc<RelationDescriptor>, source: Plan) -> Insert {
     let columns = table.table().expect("a table").columns.iter().map(|c| c.id).collect();
     Insert {
         table: table.clone(),
@@ -363,13 +363,13 @@ pub fn insert(table: &Arc<RelationDescriptor>, source: Plan) -> Insert {
     }
 }
 
-pub fn call(name: &str, args: Vec<Expr>) -> AggregateCall {
+pub(crate) fn call(name: &str, args: Vec<Expr>) -> AggregateCall {
     let types: Vec<DataType> = args.iter().map(Expr::ty).collect();
     let resolved = resolve_function(name, &types, false).expect("an aggregate");
     AggregateCall { function: FunctionRef(resolved.def), args, distinct: false, order: Vec::new(), filter: None, ty: resolved.returns }
 }
 
-pub fn shown(rows: &[Vec<Datum>]) -> Vec<String> {
+pub(crate) fn shown(rows: &[Vec<Datum>]) -> Vec<String> {
     rows.iter()
         .map(|row| {
             let fields: Vec<String> = row.iter().map(|d| value::to_text(d, d.natural_type(), value::neutral_session())).collect();

@@ -43,7 +43,7 @@ use transition::{TransitionCapture, TransitionTables};
 
 /// The trigger state of one statement.
 #[derive(Default)]
-pub struct StatementTriggers {
+pub(crate) struct StatementTriggers {
     /// The statement is part of a schema change: it fires no trigger, and enforces every foreign key.
     pub(crate) is_internal: bool,
     /// Whether `session_replication_role` is `replica`, once that was needed.

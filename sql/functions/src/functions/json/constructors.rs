@@ -85,7 +85,7 @@ fn duplicate_key(suffix: &str) -> SqlError {
 pub(in crate::functions) struct SeenKeys {
     keys: FxHashSet<Box<str>>,
     /// Approximate bytes held.
-    pub bytes: usize,
+    pub(crate) bytes: usize,
 }
 
 impl SeenKeys {

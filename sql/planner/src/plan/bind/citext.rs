@@ -27,7 +27,7 @@ pub const GENERATED_SQL: &str = "/* generated */ ";
 
 /// What the binder does where PostgreSQL would not find an overload of `citext`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fallback {
+pub(crate) enum Fallback {
     /// It uses that overload anyway.
     Never,
     /// It casts the values to `text`.
@@ -55,7 +55,7 @@ pub fn is_restoring(session: &SessionView) -> bool {
 
 /// The schema that is written before the name of an operator or a function.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Qualifier {
+pub(crate) enum Qualifier {
     /// There is none, so the search path decides.
     None,
     /// `pg_catalog`

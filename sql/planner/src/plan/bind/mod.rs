@@ -161,22 +161,22 @@ pub struct Finished {
     /// Subqueries of expressions.
     pub subqueries: Vec<Subquery>,
     /// Relations that were named, sorted.
-    pub relations: Vec<Oid>,
+    pub(crate) relations: Vec<Oid>,
     /// See `Prepared`.
-    pub cacheable: bool,
+    pub(crate) cacheable: bool,
     /// Data is written or locked.
-    pub writes: bool,
+    pub(crate) writes: bool,
     /// Warnings.
-    pub notices: Vec<SqlError>,
+    pub(crate) notices: Vec<SqlError>,
     /// What the role must be allowed to do.
-    pub asked: Asked,
+    pub(crate) asked: Asked,
     /// Some of its texts are not ordered by their bytes (`plan::collation`).
-    pub collated: bool,
+    pub(crate) collated: bool,
 }
 
 /// Work that few statements need, and that has to be done before the binder can know whether this one does.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Options {
+pub(crate) struct Options {
     /// Each side of an outer join gets a column that shows whether it has a row, for whole-row references.
     pub row_markers: bool,
     /// The `ROW(…)` values that queries return carry the type modifiers of their fields, for `populate_record`.
@@ -412,7 +412,7 @@ impl<'a> Binder<'a> {
     }
 
     /// The same for a statement that may name these variables.
-    pub fn with_variables(self, variables: Option<Arc<Variables>>) -> Self {
+    pub(crate) fn with_variables(self, variables: Option<Arc<Variables>>) -> Self {
         let transition = variables.as_ref().and_then(|variables| variables.transition().cloned());
         Binder { variables: variables.filter(|variables| !variables.is_only_transition()), transition, ..self }
     }

@@ -17,7 +17,7 @@ use crate::types::{Array, DataType, Datum};
 const INT4_EQUAL: Oid = 65;
 
 /// The condition that a number is one of these.
-pub fn is_one_of(number: Expr, numbers: &[i32]) -> Option<Expr> {
+pub(crate) fn is_one_of(number: Expr, numbers: &[i32]) -> Option<Expr> {
     let function = FunctionRef(function_by_oid(INT4_EQUAL)?);
     if let [one] = numbers {
         let wanted = Expr::Const { value: Datum::Int4(*one), ty: DataType::INT4 };

@@ -35,7 +35,7 @@ pub(super) const UNPINNED: &str = "a user's operator or cast that a stored defin
 
 /// What the binder knows about the syntax node that it is binding.
 #[derive(Default)]
-pub struct Site {
+pub(crate) struct Site {
     /// The node is an expression, and not a clause of the statement.
     is_expression: bool,
     /// The statement is stored text, such as the query that refreshes a materialized view.
@@ -71,7 +71,7 @@ impl Site {
 
 /// What the expressions of a definition use, by their position and text.
 #[derive(Default)]
-pub struct RecordedObjects(BTreeMap<(Location, Location), BTreeMap<String, Vec<Pin>>>);
+pub(crate) struct RecordedObjects(BTreeMap<(Location, Location), BTreeMap<String, Vec<Pin>>>);
 
 fn place(e: &ast::Expr) -> (Location, Location) {
     let span = e.span();

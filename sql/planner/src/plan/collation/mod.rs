@@ -66,7 +66,7 @@ const HASHES: [&str; 4] = ["hashbpchar", "hashbpcharextended", "hashtext", "hash
 ///
 /// # Errors
 /// `0A000` for what is not done with such texts.
-pub fn resolve(rel: &mut Rel, finished: &mut Finished, cx: &PlanContext<'_>) -> Result<()> {
+pub(crate) fn resolve(rel: &mut Rel, finished: &mut Finished, cx: &PlanContext<'_>) -> Result<()> {
     let mut subqueries = std::mem::take(&mut finished.subqueries);
     let mut pass = Pass::over(rel, &subqueries, &mut finished.cols, cx);
     pass.rel(rel)?;

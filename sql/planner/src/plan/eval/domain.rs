@@ -6,7 +6,7 @@ use crate::plan::expr::{DomainChecks, Expr};
 use crate::types::Datum;
 
 /// The value, if it is one that the domain takes.
-pub fn checked(input: &Expr, checks: &DomainChecks, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum> {
+pub(crate) fn checked(input: &Expr, checks: &DomainChecks, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum> {
     let value = eval(input, row, cx)?;
     match &value {
         // NULL in the place of a whole array is none of the domain's business.

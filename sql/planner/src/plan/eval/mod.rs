@@ -31,9 +31,9 @@ pub struct EvalCx<'a> {
     /// For functions.
     pub functions: EvalContext<'a>,
     /// Statement parameters.
-    pub params: &'a [Datum],
+    pub(crate) params: &'a [Datum],
     /// Rows of enclosing queries, the nearest last.
-    pub outer: &'a [Arc<[Datum]>],
+    pub(crate) outer: &'a [Arc<[Datum]>],
     /// Answers to subqueries and executor calls of the row at hand, by address of the subquery's plan or of the call.
     pub slots: Vec<(usize, Slot)>,
     /// What evaluation stopped for.

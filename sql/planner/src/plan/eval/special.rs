@@ -77,7 +77,7 @@ pub(crate) fn any_all(
 }
 
 /// `ARRAY[…]`; nested constructors join arrays of equal dimensions.
-pub fn array(elements: &[Expr], element: DataType, nested: bool, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum> {
+pub(crate) fn array(elements: &[Expr], element: DataType, nested: bool, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum> {
     let values = elements.iter().map(|e| eval(e, row, cx)).collect::<Result<Vec<_>>>()?;
     array_from(values, element, nested)
 }
@@ -122,7 +122,7 @@ pub(crate) fn array_from(values: Vec<Datum>, element: DataType, nested: bool) ->
 }
 
 /// `a[i]`, `a[i][j]`, `a[l:u]`: outside the bounds NULL, of a slice the empty array.
-pub fn subscript(input: &Expr, indices: &[(Option<Expr>, Option<Expr>, bool)], row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum> {
+pub(crate) fn subscript(input: &Expr, indices: &[(Option<Expr>, Option<Expr>, bool)], row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum> {
     let value = eval(input, row, cx)?;
     let array = match (&value, indices) {
         (Datum::Array(array), _) => array,
@@ -205,7 +205,7 @@ fn slot_id(expr: &Expr) -> usize {
 }
 
 /// The result that `call` gave for this expression before evaluation was suspended, or else its result now.
-pub fn remembered(expr: &Expr, cx: &mut EvalCx<'_>, call: impl FnOnce(&mut EvalCx<'_>) -> Result<Datum>) -> Result<Datum> {
+pub(crate) fn remembered(expr: &Expr, cx: &mut EvalCx<'_>, call: impl FnOnce(&mut EvalCx<'_>) -> Result<Datum>) -> Result<Datum> {
     let slot = slot_id(expr) ^ cx.slot_salt;
     if let Some(Slot::Value(value)) = cx.slot(slot) {
         return Ok(value.clone());
@@ -236,7 +236,7 @@ pub(crate) fn executor_call(expr: &Expr, row: &[Datum], cx: &mut EvalCx<'_>) -> 
 }
 
 /// A subquery; its rows are in a slot, or asked for.
-pub fn subquery(expr: &Expr, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum> {
+pub(crate) fn subquery(expr: &Expr, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum> {
     let Expr::Subquery { plan, kind, correlated, .. } = expr else { return Err(SqlError::internal("not a subquery")) };
     let slot = Arc::as_ptr(plan) as usize;
     let Some(Slot::Rows(rows)) = cx.slot(slot).cloned() else {

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 /// EXPLAIN (FORMAT XML) of a plan.
-pub fn xml(plan: &Value, around: &[(&str, Value)]) -> String {
+pub(crate) fn xml(plan: &Value, around: &[(&str, Value)]) -> String {
     let mut out = "<explain xmlns=\"http://www.postgresql.org/2009/explain\">\n  <Query>\n".to_owned();
     element("Plan", plan, 4, &mut out);
     around.iter().for_each(|(name, value)| element(name, value, 4, &mut out));
@@ -34,7 +34,7 @@ fn escaped(text: &str) -> String {
 }
 
 /// EXPLAIN (FORMAT YAML) of a plan.
-pub fn yaml(plan: &Value, around: &[(&str, Value)]) -> String {
+pub(crate) fn yaml(plan: &Value, around: &[(&str, Value)]) -> String {
     let mut out = "- Plan: ".to_owned();
     members(plan, 4, false, &mut out);
     for (name, value) in around {

@@ -19,7 +19,7 @@ use std::sync::Arc;
 const MAX_FOLDED_BYTES: usize = 1 << 20;
 
 /// Folds an expression.
-pub fn fold(mut expr: Expr, cx: &PlanContext<'_>) -> Expr {
+pub(crate) fn fold(mut expr: Expr, cx: &PlanContext<'_>) -> Expr {
     fold_in_place(&mut expr, cx);
     expr
 }
@@ -196,7 +196,7 @@ fn call(def: &'static crate::functions::FunctionDef, args: &[Expr], cx: &PlanCon
 }
 
 /// A constant of another type by an implicit or assignment cast, if that loses nothing.
-pub fn convert(value: &Datum, from: DataType, to: DataType, cx: &PlanContext<'_>) -> Option<Datum> {
+pub(crate) fn convert(value: &Datum, from: DataType, to: DataType, cx: &PlanContext<'_>) -> Option<Datum> {
     if from == to || matches!(value, Datum::Null) {
         return Some(value.clone());
     }

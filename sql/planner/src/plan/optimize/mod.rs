@@ -84,7 +84,7 @@ const NODES_PER_LEVEL: usize = 8;
 ///
 /// # Errors
 /// What cannot be planned; what [`cancel::check`] says, for huge statements take their time.
-pub fn optimize(bound: Bound, finished: Finished, cx: &PlanContext<'_>) -> Result<Plan> {
+pub(crate) fn optimize(bound: Bound, finished: Finished, cx: &PlanContext<'_>) -> Result<Plan> {
     optimize_for(bound, finished, cx, None)
 }
 

@@ -49,7 +49,7 @@ const INVALID_TERMINATION: SqlState = SqlState::of("2D000");
 
 /// A piece of SQL with its plan.
 pub(in crate::session) struct Piece {
-    pub sql: Sql,
+    pub(crate) sql: Sql,
     ready: Option<Ready>,
 }
 
@@ -81,17 +81,17 @@ struct Checked {
 
 /// The session while it runs a block.
 pub(in crate::session) struct BlockHost<'a> {
-    pub session: &'a mut Session,
-    pub client: &'a mut dyn ResultSink,
-    pub pieces: Vec<Piece>,
-    pub names: Arc<Names>,
-    pub conflict: Conflict,
+    pub(crate) session: &'a mut Session,
+    pub(crate) client: &'a mut dyn ResultSink,
+    pub(crate) pieces: Vec<Piece>,
+    pub(crate) names: Arc<Names>,
+    pub(crate) conflict: Conflict,
     /// The block is its transaction, and may end it.
     whole: bool,
     /// After a conflict the block begins again instead of handling it.
-    pub again: bool,
+    pub(crate) again: bool,
     /// The cursors of loops in its callers.
-    pub outer_cursors: Vec<String>,
+    pub(crate) outer_cursors: Vec<String>,
     /// What is known of the statement whose rows or value it has answered last; `None` if that had no plan.
     pub(super) last: Option<Arc<Asked>>,
     checked: Option<Checked>,

@@ -10,7 +10,7 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::types::{DataType, Datum, limits, write_binary};
 
 /// Signature, no flags, no header extension.
-pub const HEADER: &[u8; 19] = b"PGCOPY\n\xff\r\n\0\0\0\0\0\0\0\0\0";
+pub(crate) const HEADER: &[u8; 19] = b"PGCOPY\n\xff\r\n\0\0\0\0\0\0\0\0\0";
 /// What ends the data.
 pub(crate) const TRAILER: [u8; 2] = (-1_i16).to_be_bytes();
 const SIGNATURE_BYTES: usize = 11;
@@ -49,7 +49,7 @@ fn bad(message: impl Into<String>) -> SqlError {
 
 /// What was found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Found {
+pub(crate) enum Found {
     /// No whole row: feed more.
     Nothing,
     /// A row, or as much of one as could be read.
@@ -60,7 +60,7 @@ pub enum Found {
 
 /// Cuts rows out of pieces.
 #[derive(Debug)]
-pub struct Rows {
+pub(crate) struct Rows {
     columns: usize,
     buffer: Vec<u8>,
     at: usize,

@@ -6,7 +6,7 @@ use crate::error::{Result, SqlError, SqlState};
 
 /// What columns are picked from.
 #[derive(Clone, Copy, Debug)]
-pub enum Source<'s> {
+pub(crate) enum Source<'s> {
     /// A table.
     Table(&'s str, &'s [ColumnDescriptor]),
     /// A query's result.

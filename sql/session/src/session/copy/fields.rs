@@ -8,7 +8,7 @@ use crate::error::{Result, SqlError, SqlState};
 
 /// One line's fields, all in one string: a load reads millions.
 #[derive(Clone, Debug, Default)]
-pub struct Fields {
+pub(crate) struct Fields {
     text: String,
     /// Where each stands; `None` is NULL.
     places: Vec<Option<Range<usize>>>,

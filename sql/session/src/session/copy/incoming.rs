@@ -10,7 +10,7 @@ const CHARACTER_BYTES_MAX: usize = 4;
 
 /// A converter.
 #[derive(Debug)]
-pub struct Incoming {
+pub(crate) struct Incoming {
     encoding: Encoding,
     /// Too few bytes to tell: the beginning of a character, or of what is none.
     cut: Vec<u8>,

@@ -13,7 +13,7 @@ use crate::types::{Datum, Io, parse_binary, parse_text};
 const SHOWN_BYTES: usize = 100;
 
 /// The columns that a file gives.
-pub struct Target<'r> {
+pub(crate) struct Target<'r> {
     /// The table.
     pub relation: &'r RelationDescriptor,
     /// Its columns.
@@ -27,7 +27,7 @@ pub struct Target<'r> {
 }
 
 /// The file.
-pub struct Input {
+pub(crate) struct Input {
     options: Options,
     source: Source,
     skipped: u64,

@@ -30,7 +30,7 @@ enum LineEnd {
 
 /// What was found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Found {
+pub(crate) enum Found {
     /// No whole line: feed more.
     Nothing,
     /// A line.
@@ -60,7 +60,7 @@ enum Marker {
 
 /// Cuts lines out of pieces.
 #[derive(Debug)]
-pub struct Lines {
+pub(crate) struct Lines {
     incoming: Incoming,
     csv: bool,
     release: Release,

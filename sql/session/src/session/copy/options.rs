@@ -19,7 +19,7 @@ pub enum Format {
 
 /// What happens to the first line.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Header {
+pub(crate) enum Header {
     /// It is data.
     #[default]
     None,
@@ -31,7 +31,7 @@ pub enum Header {
 
 /// Columns that an option is about.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Columns {
+pub(crate) enum Columns {
     /// `*`
     All,
     /// These.
@@ -40,7 +40,7 @@ pub enum Columns {
 
 /// Which way the data goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Direction {
+pub(crate) enum Direction {
     /// COPY FROM
     In,
     /// COPY TO
@@ -49,7 +49,7 @@ pub enum Direction {
 
 /// Which notices tell of skipped rows (LOG_VERBOSITY).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Verbosity {
+pub(crate) enum Verbosity {
     /// None.
     Silent,
     /// One at the end, with their number.
@@ -61,7 +61,7 @@ pub enum Verbosity {
 
 /// Options with their defaults filled in and checked.
 #[derive(Clone, Debug)]
-pub struct Options {
+pub(crate) struct Options {
     /// What the file looks like.
     pub format: Format,
     /// What its text is in: ENCODING, or what the client speaks (always, in binary).

@@ -7,7 +7,7 @@ use crate::error::{Result, SqlError};
 
 /// A writer of lines.
 #[derive(Clone, Debug)]
-pub struct Outgoing {
+pub(crate) struct Outgoing {
     options: Options,
     /// Columns that are in quotes whatever they hold.
     forced: Vec<bool>,

@@ -19,7 +19,7 @@ use crate::types::Datum;
 
 /// What a node is asked. The asking node has checked the privileges.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub enum Request {
+pub(crate) enum Request {
     Report(Topic),
     Reset(Reset),
 }

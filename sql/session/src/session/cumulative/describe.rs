@@ -20,7 +20,7 @@ const SHALLOW_BYTES_MAX: usize = 256;
 
 /// The query id and the shape of a plan, computed at its first execution.
 #[derive(Debug, Default)]
-pub struct PlanIdentity(OnceLock<(i64, u64)>);
+pub(crate) struct PlanIdentity(OnceLock<(i64, u64)>);
 
 /// The query id of a statement, and the shape of its plan if it has one.
 pub(super) fn identify(text: &str, planned: Option<&Planned>) -> (i64, Option<u64>) {

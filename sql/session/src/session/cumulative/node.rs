@@ -77,7 +77,7 @@ pub(super) struct Slot {
 
 /// What is to be set to zero.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub enum Reset {
+pub(crate) enum Reset {
     /// The statements that match. 0 matches all.
     Statements(StatementKey),
     /// A database and its tables.
@@ -148,7 +148,7 @@ impl Totals {
 
 /// See the module's description.
 #[derive(Debug)]
-pub struct NodeStatistics {
+pub(crate) struct NodeStatistics {
     totals: Mutex<Totals>,
     slots: Mutex<BTreeMap<i32, Arc<Slot>>>,
 }

@@ -9,7 +9,7 @@ use crate::session::Session;
 
 /// The command is shown until this is dropped. A command that it interrupts is shown again then.
 #[must_use]
-pub struct ShownProgress {
+pub(crate) struct ShownProgress {
     slot: Arc<Slot>,
     outer: Option<(LongCommand, Progress)>,
 }

@@ -111,7 +111,7 @@ impl Execution {
 
 /// Counts the time until it is dropped as contention of the running statement.
 #[must_use]
-pub struct LockTimer(Arc<Slot>, Instant);
+pub(crate) struct LockTimer(Arc<Slot>, Instant);
 
 impl Drop for LockTimer {
     fn drop(&mut self) {
@@ -120,7 +120,7 @@ impl Drop for LockTimer {
 }
 
 /// The statistics of one session.
-pub struct SessionStatistics {
+pub(crate) struct SessionStatistics {
     pub(super) db: Arc<Database>,
     pub(super) slot: Arc<Slot>,
     /// What the session's settings ask to be logged and counted.

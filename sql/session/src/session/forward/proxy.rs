@@ -46,7 +46,7 @@ const UNKNOWN: [u8; 1] = [u8::MAX];
 
 /// A call that runs here.
 pub(in crate::session) struct ProxyCall {
-    pub gateway: NodeId,
+    pub(crate) gateway: NodeId,
     may_write: bool,
     pub(super) cancel: CancelToken,
     is_declined: AtomicBool,

@@ -49,11 +49,11 @@ pub(super) use procedure::{CallQuery, Control, ProcedureCall, result_fields};
 pub(super) use reentry::{Caller, Parts};
 
 /// Calls within calls.
-pub const DEPTH_MAX: usize = 500;
+pub(crate) const DEPTH_MAX: usize = 500;
 
 /// What a session keeps for routines.
 #[derive(Default)]
-pub struct Routines {
+pub(crate) struct Routines {
     /// Calls in progress.
     pub depth: usize,
     /// The innermost routine is not volatile: its statements only read, and see what its caller saw.

@@ -19,11 +19,11 @@ use crate::types::Datum;
 /// How a routine relates to the transaction.
 pub(in crate::session) struct Control {
     /// It may commit and roll back.
-    pub may_commit: bool,
+    pub(crate) may_commit: bool,
     /// A conflict makes the client's statement run again. The first commit ends that.
-    pub retries: bool,
+    pub(crate) retries: bool,
     /// The cursors of the loops around the call, which must outlive a commit.
-    pub cursors: Vec<String>,
+    pub(crate) cursors: Vec<String>,
 }
 
 /// The query that computes the arguments of a client's CALL.
@@ -38,7 +38,7 @@ pub(in crate::session) enum CallQuery<'a> {
 pub(in crate::session) struct ProcedureCall {
     callee: Callee,
     /// For each output parameter, the position of its argument.
-    pub positions: Vec<Option<usize>>,
+    pub(crate) positions: Vec<Option<usize>>,
     inputs: Vec<Datum>,
 }
 

@@ -63,7 +63,7 @@ fn exchange(session: &mut Session, borrowed: &mut Borrowed<'_>) {
 
 /// The session without its [`Parts`], as the functions of an execution.
 pub(in crate::session) struct Caller<'a> {
-    pub session: &'a mut Session,
+    pub(crate) session: &'a mut Session,
 }
 
 /// The whole session, for the duration of a call. The future of a call can be dropped at any point, so `Drop` gives the parts back.

@@ -22,7 +22,7 @@ impl DateStyle {
 }
 
 /// The setting after `SET datestyle = value`, or what is wrong with the value. `now`: the setting before; `default`: what DEFAULT means.
-pub fn set(value: &str, now: &str, default: &str) -> Result<String, String> {
+pub(crate) fn set(value: &str, now: &str, default: &str) -> Result<String, String> {
     let (now, default) = (DateStyle::shown(now), DateStyle::shown(default));
     let (mut style, mut order) = (None, None);
     let words = identifier_list(value).ok_or("List syntax is invalid.")?;

@@ -38,28 +38,28 @@ pub struct Identity {
 
 impl Identity {
     /// The identity of a session that begins.
-    pub fn new(id: Oid, name: &str) -> Self {
+    pub(crate) fn new(id: Oid, name: &str) -> Self {
         let role = Role { id, name: name.into() };
         Identity { login: role.clone(), session: role, role: None, first: None, after: None }
     }
 
     /// `current_user`
-    pub fn current(&self) -> &Role {
+    pub(crate) fn current(&self) -> &Role {
         self.role.as_ref().unwrap_or(&self.session)
     }
 
     /// `session_user`
-    pub fn session(&self) -> &Role {
+    pub(crate) fn session(&self) -> &Role {
         &self.session
     }
 
     /// The same session with another `current_user`.
-    pub fn with_role(&self, id: Oid, name: &str) -> Identity {
+    pub(crate) fn with_role(&self, id: Oid, name: &str) -> Identity {
         Identity { role: Some(Role { id, name: name.into() }), ..self.clone() }
     }
 
     /// Whether it ends with the transaction.
-    pub fn is_local(&self) -> bool {
+    pub(crate) fn is_local(&self) -> bool {
         self.after.is_some()
     }
 }

@@ -72,20 +72,20 @@ impl Severity {
 /// These settings, parsed.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::session) struct Reporting {
-    pub logged_statements: Option<StatementKind>,
-    pub min_duration: Option<Duration>,
-    pub logs_durations: bool,
+    pub(crate) logged_statements: Option<StatementKind>,
+    pub(crate) min_duration: Option<Duration>,
+    pub(crate) logs_durations: bool,
     /// `deadlock_timeout`, if `log_lock_waits` is on.
-    pub min_lock_wait: Option<Duration>,
-    pub logs_lock_failures: bool,
-    pub min_temp_file_bytes: Option<u64>,
-    pub min_message: Severity,
-    pub min_error_statement: Severity,
-    pub is_terse: bool,
-    pub tracks_activity: bool,
-    pub tracks_statements: bool,
-    pub tracks_utility: bool,
-    pub caches_statistics: bool,
+    pub(crate) min_lock_wait: Option<Duration>,
+    pub(crate) logs_lock_failures: bool,
+    pub(crate) min_temp_file_bytes: Option<u64>,
+    pub(crate) min_message: Severity,
+    pub(crate) min_error_statement: Severity,
+    pub(crate) is_terse: bool,
+    pub(crate) tracks_activity: bool,
+    pub(crate) tracks_statements: bool,
+    pub(crate) tracks_utility: bool,
+    pub(crate) caches_statistics: bool,
 }
 
 impl Settings {

@@ -71,7 +71,7 @@ pub(super) fn real_bound(number: f64) -> String {
 
 impl Setting {
     /// What `pg_settings` shows of it in every session.
-    pub fn info(&self) -> SettingInfo {
+    pub(crate) fn info(&self) -> SettingInfo {
         let (vartype, bounds, words): (_, _, &'static [&'static str]) = match self.kind {
             Kind::Bool | Kind::Fixed => ("bool", None, &[]),
             Kind::Int(low, high) | Kind::Kibibytes(low, high) | Kind::Blocks(low, high) => ("integer", Some((low, high)), &[]),

@@ -60,14 +60,14 @@ pub struct Changes(Mutex<FxHashMap<Oid, Written>>);
 
 impl Changes {
     /// A statement has written rows.
-    pub fn of_statement(&self, plan: &Plan, rows: u64) {
+    pub(crate) fn of_statement(&self, plan: &Plan, rows: u64) {
         if let Some((table, sign)) = written(plan) {
             self.count(table, Written { rows, growth: sign * rows.cast_signed() });
         }
     }
 
     /// Rows of a table were written.
-    pub fn add(&self, table: Oid, rows: u64) {
+    pub(crate) fn add(&self, table: Oid, rows: u64) {
         self.count(table, Written { rows, growth: 0 });
     }
 
@@ -90,7 +90,7 @@ impl Changes {
     }
 
     /// What was counted since the last time.
-    pub fn take(&self) -> Vec<(Oid, u64)> {
+    pub(crate) fn take(&self) -> Vec<(Oid, u64)> {
         let mut all: Vec<(Oid, u64)> = self.0.lock().drain().map(|(table, written)| (table, written.rows)).collect();
         all.sort_unstable();
         all
@@ -176,7 +176,7 @@ pub(super) fn settings_of(catalog: &CatalogSnapshot, database: Oid) -> Settings 
 }
 
 /// Analyzes the tables that this gateway writes, for as long as the future lives. [`super::start`] includes it.
-pub async fn run(database: &Arc<Database>) {
+pub(crate) async fn run(database: &Arc<Database>) {
     let tasks = OwnedTasks::default();
     serve_jobs(database, &tasks.0, &[JobKind::Analyze]);
     watch(database).await;

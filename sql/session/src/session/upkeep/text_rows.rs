@@ -12,9 +12,9 @@ use crate::types::{Datum, Io};
 #[derive(Default)]
 pub(in crate::session) struct TextRows {
     width: usize,
-    pub rows: Vec<Vec<String>>,
+    pub(crate) rows: Vec<Vec<String>>,
     /// The number in the command tag.
-    pub count: u64,
+    pub(crate) count: u64,
 }
 
 #[async_trait]

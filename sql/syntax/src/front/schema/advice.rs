@@ -52,7 +52,7 @@ pub enum Identifying {
 
 impl Advice {
     /// Words of which nothing is kept.
-    pub fn idle(words: impl Into<String>) -> Advice {
+    pub(crate) fn idle(words: impl Into<String>) -> Advice {
         Advice { words: words.into(), kept: Kept::Nothing }
     }
 

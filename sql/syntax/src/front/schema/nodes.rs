@@ -393,7 +393,7 @@ pub struct LikeClause {
     /// The table whose columns are copied.
     pub source: ast::ObjectName,
     /// What is copied besides names, types and NOT NULL: lower-case words, without those excluded again.
-    pub including: Vec<String>,
+    pub(crate) including: Vec<String>,
 }
 
 impl LikeClause {

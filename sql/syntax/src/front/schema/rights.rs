@@ -125,7 +125,7 @@ pub struct RoleGrant {
     /// GRANTED BY
     pub grantor: Option<String>,
     /// It is said as ALTER GROUP.
-    pub group: bool,
+    pub(crate) group: bool,
 }
 
 /// `WITH ADMIN | INHERIT | SET …`. `REVOKE … OPTION FOR` sets its option to false.

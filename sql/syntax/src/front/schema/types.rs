@@ -82,7 +82,7 @@ pub struct AttributeDefinition {
     /// Name.
     pub name: String,
     /// Type. With COLLATE, it is a `TABLE` of one column that has the clause: see [`AttributeDefinition::type_and_collation`].
-    pub ty: ast::DataType,
+    pub(crate) ty: ast::DataType,
 }
 
 impl AttributeDefinition {

@@ -11,7 +11,7 @@ use crate::system_catalog::view::shown_columns;
 use crate::types::{DataType, Datum, NO_TYPMOD};
 
 /// Rows of the views of this topic.
-pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
+pub(crate) fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
     match table {
         "columns" => Some(columns(cx)),
         "element_types" => Some(element_types(cx)),

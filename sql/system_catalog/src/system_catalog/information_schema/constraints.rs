@@ -8,7 +8,7 @@ use crate::system_catalog::definitions::{action_words, constraint_definition};
 use crate::system_catalog::view::{Constraint, constraints};
 
 /// Rows of the views of this topic.
-pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
+pub(crate) fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
     match table {
         "table_constraints" => Some(table_constraints(cx)),
         "key_column_usage" => Some(key_column_usage(cx)),

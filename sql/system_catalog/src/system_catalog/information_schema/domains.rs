@@ -9,7 +9,7 @@ use crate::system_catalog::view::shown_columns;
 use crate::types::{DataType, Datum};
 
 /// Rows of the views of this topic.
-pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
+pub(crate) fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
     let database = cx.view.database_name();
     let schema = |oid| cx.view.schema_name(oid);
     Some(match table {
@@ -71,7 +71,7 @@ pub(crate) fn udt<'c>(cx: &'c Cx<'_>, ty: DataType) -> (Option<&'c str>, Option<
 }
 
 /// `domain_catalog`, `domain_schema` and `domain_name` of a column of a domain.
-pub fn domain_of(cx: &Cx<'_>, ty: DataType) -> Vec<(&'static str, Datum)> {
+pub(crate) fn domain_of(cx: &Cx<'_>, ty: DataType) -> Vec<(&'static str, Datum)> {
     if !ty.is_domain() {
         return vec![];
     }
@@ -134,7 +134,7 @@ fn attributes(cx: &Cx<'_>) -> Vec<Row> {
 }
 
 /// Constraints of domains, for `check_constraints`.
-pub fn checks(cx: &Cx<'_>) -> Vec<Row> {
+pub(crate) fn checks(cx: &Cx<'_>) -> Vec<Row> {
     let mut out = vec![];
     for (ty, domain) in cx.view.domains() {
         for check in &domain.checks {

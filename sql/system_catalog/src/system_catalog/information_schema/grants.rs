@@ -11,7 +11,7 @@ use crate::system_catalog::view::shown_columns;
 use crate::types::Datum;
 
 /// Rows of the views of this topic.
-pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
+pub(crate) fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
     // Every view is there twice: once also with what concerns everybody, once only with what concerns roles that the user has.
     let enabled = |rows: Vec<Row>| {
         let roles = enabled_roles(cx);

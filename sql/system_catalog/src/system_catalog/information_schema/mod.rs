@@ -23,7 +23,7 @@ use crate::types::own::{self, Shape};
 use crate::types::{DataType, Datum, NO_TYPMOD, format_type};
 
 /// Rows of the views of this schema.
-pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
+pub(crate) fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
     columns::rows(cx, table)
         .or_else(|| constraints::rows(cx, table))
         .or_else(|| domains::rows(cx, table))

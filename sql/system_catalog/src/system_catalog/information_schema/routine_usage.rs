@@ -11,7 +11,7 @@ use crate::system_catalog::view::shown_columns;
 use crate::system_catalog::{Cx, view_usage};
 
 /// Rows of the views of this topic.
-pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
+pub(crate) fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
     let of_routines = |used: &dyn Fn(&Routine) -> Vec<Row>| -> Vec<Row> {
         let own = cx.view.catalog.all_routines().filter(|routine| routine.database == cx.view.database);
         own.flat_map(|routine| used(routine).into_iter().map(|used| [specific(cx, routine), used].concat())).collect()

@@ -10,7 +10,7 @@ use crate::system_catalog::routines::mode_letter;
 use crate::types::{DataType, Datum};
 
 /// Rows of the views of this topic.
-pub fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
+pub(crate) fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
     match table {
         "routines" => Some(all(cx, &of_users(cx)).into_iter().map(|p| routine(cx, p)).collect()),
         "parameters" => Some(all(cx, &of_users(cx)).into_iter().flat_map(|p| parameters(cx, p)).collect()),

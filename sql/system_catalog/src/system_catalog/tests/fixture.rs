@@ -180,7 +180,7 @@ fn sequence(ty: DataType, max: i64, owned_by: Option<(Oid, u32)>) -> SequenceDes
 }
 
 /// The catalog.
-pub fn snapshot() -> CatalogSnapshot {
+pub(crate) fn snapshot() -> CatalogSnapshot {
     let mut snapshot = CatalogSnapshot::default();
     let database = |id, name: &str| DatabaseDescriptor {
         id,

@@ -10,7 +10,7 @@ use crate::error::{Result, SqlError, SqlState};
 /// Most dimensions an array may have.
 pub const MAX_DIMENSIONS: usize = 6;
 /// Most elements an array may have (PostgreSQL's `MaxArraySize` for 64-bit datums).
-pub const MAX_ELEMENTS: usize = 134_217_727;
+pub(crate) const MAX_ELEMENTS: usize = 134_217_727;
 
 impl Array {
     /// A one-dimensional array with lower bound 1; `{}` when there are no elements.
@@ -302,7 +302,7 @@ fn needs_quotes(text: &str) -> bool {
 }
 
 /// Appends the text form of an array.
-pub fn write_array(out: &mut String, array: &Array, io: &Io<'_>) {
+pub(crate) fn write_array(out: &mut String, array: &Array, io: &Io<'_>) {
     if array.elements.is_empty() {
         return out.push_str("{}");
     }

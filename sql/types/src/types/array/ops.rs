@@ -14,7 +14,7 @@ fn subscript_error(message: &str) -> SqlError {
 
 impl Array {
     /// Whether it is `{}`.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.elements.is_empty()
     }
     fn equal(&self, a: &Datum, b: &Datum) -> bool {
@@ -36,11 +36,11 @@ impl Array {
         Some(at)
     }
     /// `a[i][j]…`: NULL when out of bounds or of another number of dimensions.
-    pub fn get(&self, subscripts: &[i32]) -> Datum {
+    pub(crate) fn get(&self, subscripts: &[i32]) -> Datum {
         self.offset(subscripts).map_or(Datum::Null, |at| self.elements[at].clone())
     }
     /// `a[l:u]…`: a missing bound is the array's own; a missing dimension is taken whole. The result's lower bounds are 1.
-    pub fn slice(&self, bounds: &[(Option<i32>, Option<i32>)]) -> Array {
+    pub(crate) fn slice(&self, bounds: &[(Option<i32>, Option<i32>)]) -> Array {
         if self.dims.is_empty() || bounds.len() > self.dims.len() {
             return Array::empty(self.element);
         }
@@ -164,7 +164,7 @@ impl Array {
         Ok(Array { element: self.element, dims, elements: [&self.elements[..], &other.elements].concat() })
     }
     /// `array_position(a, value, start)`; NULL finds NULL. `0A000` for more than one dimension.
-    pub fn position(&self, value: &Datum, start: Option<i32>) -> Result<Option<i32>> {
+    pub(crate) fn position(&self, value: &Datum, start: Option<i32>) -> Result<Option<i32>> {
         let all = self.positions(value)?;
         Ok(all.into_iter().find(|p| start.is_none_or(|s| *p >= s)))
     }
@@ -207,15 +207,15 @@ impl Array {
         Array { element: self.element, dims: self.dims.clone(), elements }
     }
     /// `array_lower(a, dim)`; dimensions count from 1.
-    pub fn lower(&self, dim: i32) -> Option<i32> {
+    pub(crate) fn lower(&self, dim: i32) -> Option<i32> {
         self.dimension(dim).map(|d| d.1)
     }
     /// `array_upper(a, dim)`
-    pub fn upper(&self, dim: i32) -> Option<i32> {
+    pub(crate) fn upper(&self, dim: i32) -> Option<i32> {
         self.dimension(dim).map(|d| d.1 + d.0 - 1)
     }
     /// `array_length(a, dim)`
-    pub fn length(&self, dim: i32) -> Option<i32> {
+    pub(crate) fn length(&self, dim: i32) -> Option<i32> {
         self.dimension(dim).map(|d| d.0)
     }
     fn dimension(&self, dim: i32) -> Option<(i32, i32)> {
@@ -239,7 +239,7 @@ impl Array {
 }
 
 /// `array_fill(value, lengths, lower bounds)`
-pub fn fill(element: crate::types::DataType, value: &Datum, lengths: &[i32], lowers: Option<&[i32]>) -> Result<Array> {
+pub(crate) fn fill(element: crate::types::DataType, value: &Datum, lengths: &[i32], lowers: Option<&[i32]>) -> Result<Array> {
     if lengths.len() > MAX_DIMENSIONS {
         return Err(super::too_many_dimensions(lengths.len()));
     }

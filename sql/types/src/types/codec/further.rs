@@ -37,9 +37,9 @@ fn read_typed(input: &[u8], order: Order) -> Result<(Datum, &[u8])> {
 
 /// Ranks of what may stand at an end: nothing below, a value, nothing above.
 mod rank {
-    pub const EMPTY: i64 = 0;
+    pub(crate) const EMPTY: i64 = 0;
     pub(crate) const FROM_BELOW: i64 = 1;
-    pub const VALUE: i64 = 2;
+    pub(crate) const VALUE: i64 = 2;
     pub(crate) const TO_ABOVE: i64 = 3;
 }
 

@@ -13,37 +13,37 @@ use crate::types::range::Bound;
 use crate::types::{Array, DataType, Datum, Interval, Jsonb, Multirange, Numeric, Position, Range, Record, other};
 
 mod tag {
-    pub const NULL: u8 = 0;
-    pub const FALSE: u8 = 1;
-    pub const TRUE: u8 = 2;
-    pub const INT2: u8 = 3;
-    pub const INT4: u8 = 4;
-    pub const INT8: u8 = 5;
-    pub const FLOAT4: u8 = 6;
-    pub const FLOAT8: u8 = 7;
-    pub const NUMERIC: u8 = 8;
-    pub const NAN: u8 = 9;
-    pub const INFINITY: u8 = 10;
-    pub const NEG_INFINITY: u8 = 11;
-    pub const TEXT: u8 = 12;
+    pub(crate) const NULL: u8 = 0;
+    pub(crate) const FALSE: u8 = 1;
+    pub(crate) const TRUE: u8 = 2;
+    pub(crate) const INT2: u8 = 3;
+    pub(crate) const INT4: u8 = 4;
+    pub(crate) const INT8: u8 = 5;
+    pub(crate) const FLOAT4: u8 = 6;
+    pub(crate) const FLOAT8: u8 = 7;
+    pub(crate) const NUMERIC: u8 = 8;
+    pub(crate) const NAN: u8 = 9;
+    pub(crate) const INFINITY: u8 = 10;
+    pub(crate) const NEG_INFINITY: u8 = 11;
+    pub(crate) const TEXT: u8 = 12;
     pub(crate) const CHAR: u8 = 13;
-    pub const BYTEA: u8 = 14;
-    pub const DATE: u8 = 15;
-    pub const TIME: u8 = 16;
-    pub const TIMETZ: u8 = 17;
-    pub const TIMESTAMP: u8 = 18;
-    pub const TIMESTAMPTZ: u8 = 19;
-    pub const INTERVAL: u8 = 20;
-    pub const UUID: u8 = 21;
-    pub const JSON: u8 = 22;
-    pub const JSONB: u8 = 23;
-    pub const ARRAY: u8 = 24;
-    pub const OID: u8 = 25;
-    pub const RECORD: u8 = 26;
-    pub const VOID: u8 = 27;
-    pub const OTHER: u8 = 28;
-    pub const ENUM: u8 = 29;
-    pub const RANGE: u8 = 30;
+    pub(crate) const BYTEA: u8 = 14;
+    pub(crate) const DATE: u8 = 15;
+    pub(crate) const TIME: u8 = 16;
+    pub(crate) const TIMETZ: u8 = 17;
+    pub(crate) const TIMESTAMP: u8 = 18;
+    pub(crate) const TIMESTAMPTZ: u8 = 19;
+    pub(crate) const INTERVAL: u8 = 20;
+    pub(crate) const UUID: u8 = 21;
+    pub(crate) const JSON: u8 = 22;
+    pub(crate) const JSONB: u8 = 23;
+    pub(crate) const ARRAY: u8 = 24;
+    pub(crate) const OID: u8 = 25;
+    pub(crate) const RECORD: u8 = 26;
+    pub(crate) const VOID: u8 = 27;
+    pub(crate) const OTHER: u8 = 28;
+    pub(crate) const ENUM: u8 = 29;
+    pub(crate) const RANGE: u8 = 30;
     pub(crate) const MULTIRANGE: u8 = 31;
     /// A record with the types of its fields. No table can hold one, and no program yields one.
     pub(crate) const DESCRIBED_RECORD: u8 = 32;
@@ -172,9 +172,9 @@ fn typed(out: &mut Vec<u8>, tag: u8, ty: DataType, value: &[u8]) {
 
 /// How an end of a range is written: that it is none, or whether its value belongs to the range.
 mod end {
-    pub const EMPTY: u8 = 0;
-    pub const OPEN: u8 = 1;
-    pub const EXCLUSIVE: u8 = 2;
+    pub(crate) const EMPTY: u8 = 0;
+    pub(crate) const OPEN: u8 = 1;
+    pub(crate) const EXCLUSIVE: u8 = 2;
     pub(crate) const INCLUSIVE: u8 = 3;
 }
 

@@ -117,7 +117,7 @@ pub struct Civil {
     /// 1 to 31.
     pub day: u32,
     /// Microseconds since midnight.
-    pub micros: i64,
+    pub(crate) micros: i64,
 }
 
 impl Civil {
@@ -127,7 +127,7 @@ impl Civil {
         Civil { year, month, day, micros: t.rem_euclid(MICROS_PER_DAY) }
     }
     /// Back to a timestamp; `22008` out of range.
-    pub fn timestamp(&self) -> Result<i64> {
+    pub(crate) fn timestamp(&self) -> Result<i64> {
         let days = days_from_civil(self.year, self.month, self.day);
         days.checked_mul(MICROS_PER_DAY)
             .and_then(|t| t.checked_add(self.micros))

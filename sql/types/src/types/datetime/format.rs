@@ -31,7 +31,7 @@ pub enum DateOrder {
 
 impl DateStyle {
     /// Both halves of the setting, as `DateStyle` shows it: `ISO, MDY`.
-    pub fn of(session: &SessionView) -> (DateStyle, DateOrder) {
+    pub(crate) fn of(session: &SessionView) -> (DateStyle, DateOrder) {
         let (style, order) = session.datestyle.split_once(',').unwrap_or((&session.datestyle, "MDY"));
         let style = match style.trim() {
             s if s.eq_ignore_ascii_case("sql") => DateStyle::Sql,

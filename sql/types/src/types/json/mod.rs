@@ -223,7 +223,7 @@ pub fn write_string(out: &mut String, s: &str) {
 
 impl Jsonb {
     /// Appends the text form: `{"a": 1, "b": [1, 2]}`.
-    pub fn write(&self, out: &mut String) {
+    pub(crate) fn write(&self, out: &mut String) {
         match self {
             Jsonb::Null => out.push_str("null"),
             Jsonb::Bool(b) => out.push_str(if *b { "true" } else { "false" }),

@@ -47,7 +47,7 @@ impl Numeric {
     }
 
     /// Reads the binary form.
-    pub fn read_binary(bytes: &[u8]) -> Result<Numeric> {
+    pub(crate) fn read_binary(bytes: &[u8]) -> Result<Numeric> {
         let bad =
             |what: &str| SqlError::new(SqlState::INVALID_BINARY_REPRESENTATION, format!("invalid {what} in external \"numeric\" value"));
         let field = |i: usize| -> Result<u16> {

@@ -112,7 +112,7 @@ impl Numeric {
         matches!(self, Numeric::Finite(c, _) if c.is_zero())
     }
     /// Whether it is a finite integer.
-    pub fn is_integer(&self) -> bool {
+    pub(crate) fn is_integer(&self) -> bool {
         match self {
             Numeric::Finite(_, 0) => true,
             Numeric::Finite(c, s) => (c % pow10(*s)).is_zero(),

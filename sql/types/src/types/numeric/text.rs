@@ -80,7 +80,7 @@ impl Numeric {
     }
 
     /// Appends its text.
-    pub fn write(&self, out: &mut String) {
+    pub(crate) fn write(&self, out: &mut String) {
         match self.short_text() {
             Some(text) => out.push_str(text.as_str()),
             None => out.push_str(&self.to_string()),

@@ -43,7 +43,7 @@ pub enum Join {
 
 impl Bits {
     /// A string of `len` zeros.
-    pub fn zeros(len: usize) -> Bits {
+    pub(crate) fn zeros(len: usize) -> Bits {
         Bits { len, bytes: vec![0; len.div_ceil(8)] }
     }
     /// Bits in the order of an iterator.
@@ -88,7 +88,7 @@ impl Bits {
     ///
     /// # Errors
     /// `22P02` for another digit.
-    pub fn parse(text: &str) -> Result<Bits> {
+    pub(crate) fn parse(text: &str) -> Result<Bits> {
         let digit = |c: char, radix, kind| {
             c.to_digit(radix)
                 .ok_or_else(|| SqlError::new(SqlState::INVALID_TEXT_REPRESENTATION, format!("\"{c}\" is not a valid {kind} digit")))
@@ -112,11 +112,11 @@ impl Bits {
         })
     }
     /// Appends the text form.
-    pub fn write(&self, out: &mut String) {
+    pub(crate) fn write(&self, out: &mut String) {
         out.extend(self.iter().map(|bit| if bit { '1' } else { '0' }));
     }
     /// Appends the binary form.
-    pub fn write_binary(&self, out: &mut Vec<u8>) {
+    pub(crate) fn write_binary(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&(self.len as i32).to_be_bytes());
         out.extend_from_slice(&self.bytes);
     }

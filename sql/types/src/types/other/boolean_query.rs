@@ -95,7 +95,7 @@ impl<T> BooleanQuery<T> {
     }
 
     /// Bytes on the heap, without those that the operands own.
-    pub fn size(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         self.0.len() * size_of::<Node<T>>()
     }
 

@@ -37,7 +37,7 @@ impl CaseFolding {
     }
 
     /// The lower case of a text.
-    pub fn lower(self, text: &str) -> String {
+    pub(crate) fn lower(self, text: &str) -> String {
         match self {
             CaseFolding::Full => case::full_lower_text(text),
             CaseFolding::Simple => case::unicode_lower_text(text),

@@ -108,7 +108,7 @@ impl Cube {
     ///
     /// # Errors
     /// `22P02`; `22003` for a number out of range.
-    pub fn parse(text: &str) -> Result<Cube> {
+    pub(crate) fn parse(text: &str) -> Result<Cube> {
         let mut tokens = Tokens(text);
         let is_bracketed = tokens.accept("[");
         let is_bare = !is_bracketed && tokens.peek() != "(";

@@ -27,7 +27,7 @@ impl Hstore {
         self.0.binary_search_by(|(k, _)| key_order(k, key)).ok().map(|i| self.0[i].1.as_deref())
     }
     /// The order of the operators: by all keys and values joined, then by the number of pairs, then by their lengths, with NULL last.
-    pub fn operator_order(&self, other: &Hstore) -> Ordering {
+    pub(crate) fn operator_order(&self, other: &Hstore) -> Ordering {
         fn joined(pairs: &Hstore) -> impl Iterator<Item = u8> + '_ {
             pairs.0.iter().flat_map(|(key, value)| key.bytes().chain(value.as_deref().unwrap_or_default().bytes()))
         }
@@ -52,7 +52,7 @@ impl Hstore {
     ///
     /// # Errors
     /// `42601` at the place that cannot be read.
-    pub fn parse(text: &str) -> Result<Hstore> {
+    pub(crate) fn parse(text: &str) -> Result<Hstore> {
         let mut r = Reader { text, at: 0 };
         let mut pairs = Vec::new();
         r.blanks();
@@ -78,7 +78,7 @@ impl Hstore {
         Ok(Hstore::of(pairs))
     }
     /// Appends `"a"=>"1", "b c"=>NULL`.
-    pub fn write(&self, out: &mut String) {
+    pub(crate) fn write(&self, out: &mut String) {
         let quoted = |s: &str, out: &mut String| {
             out.push('"');
             for c in s.chars() {
@@ -128,7 +128,7 @@ impl Hstore {
         }
         Ok(Hstore::of(pairs))
     }
-    pub fn size(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         self.0.iter().map(|(k, v)| 64 + k.len() + v.as_ref().map_or(0, String::len)).sum()
     }
 }

@@ -142,7 +142,7 @@ pub fn object_oid(ty: DataType, name: &str) -> Result<u32> {
 }
 
 /// The name of any configuration or dictionary, as SQL.
-pub fn shown_name(ty: DataType, oid: u32) -> Option<String> {
+pub(crate) fn shown_name(ty: DataType, oid: u32) -> Option<String> {
     let built_in = |name: &str| if hiding_object(ty, name).is_some() { format!("pg_catalog.{name}") } else { name.to_owned() };
     object_name(ty, oid).map(built_in).or_else(|| own::seen()?.search_object_name(ty, oid, false))
 }

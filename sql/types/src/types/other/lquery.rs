@@ -189,7 +189,7 @@ impl Lquery {
     ///
     /// # Errors
     /// `42601`; `42622` for a long label; `54000` for too many items or alternatives.
-    pub fn parse(text: &str) -> Result<Lquery> {
+    pub(crate) fn parse(text: &str) -> Result<Lquery> {
         let mut scanner = Scanner::new("lquery", "items", text)?;
         let (mut items, mut alternatives) = (vec![], 0);
         loop {
@@ -245,7 +245,7 @@ impl Lquery {
     }
 
     /// Bytes on the heap.
-    pub fn size(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         let patterns = self.0.iter().flat_map(|item| &item.alternatives);
         self.0.len() * size_of::<Item>() + patterns.map(|pattern| size_of::<LabelPattern>() + pattern.text.len()).sum::<usize>()
     }

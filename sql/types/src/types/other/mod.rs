@@ -170,7 +170,7 @@ impl From<Other> for Datum {
 
 impl Other {
     /// Its type.
-    pub fn data_type(&self) -> DataType {
+    pub(crate) fn data_type(&self) -> DataType {
         match self {
             Other::Bits(_) => DataType::VARBIT,
             Other::Inet(_) => DataType::INET,
@@ -196,7 +196,7 @@ impl Other {
         }
     }
     /// Appends its text (`typoutput`). `ty` tells types apart that share a representation.
-    pub fn write_text(&self, ty: DataType, io: &Io<'_>, out: &mut String) {
+    pub(crate) fn write_text(&self, ty: DataType, io: &Io<'_>, out: &mut String) {
         match self {
             Other::Bits(v) => v.write(out),
             Other::Inet(v) => v.write(if ty == DataType::CIDR { Kind::Cidr } else { Kind::Inet }, out),
@@ -285,7 +285,7 @@ impl Other {
         })
     }
     /// The order of two values of one type. Of two types any order will do that is always the same.
-    pub fn compare(&self, other: &Other) -> Ordering {
+    pub(crate) fn compare(&self, other: &Other) -> Ordering {
         match (self, other) {
             (Other::Bits(a), Other::Bits(b)) => a.cmp(b),
             (Other::Inet(a), Other::Inet(b)) => a.cmp(b),
@@ -339,7 +339,7 @@ impl Other {
         }
     }
     /// Bytes held on the heap, for memory limits.
-    pub fn size(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         size_of::<Other>()
             + match self {
                 Other::Bits(v) => v.bytes().len(),
@@ -361,13 +361,13 @@ impl Other {
             }
     }
     /// Appends it to a key, in the order of [`Other::compare`] but for the types in [`super::ordering`]. `0A000` for a type without an order.
-    pub fn put_key(&self, order: Order, out: &mut Vec<u8>) -> Result<()> {
+    pub(crate) fn put_key(&self, order: Order, out: &mut Vec<u8>) -> Result<()> {
         let key = self.sort_key().ok_or_else(|| SqlError::unsupported(format!("a key of type {}", self.data_type().name())))?;
         encoding::put_bytes(out, &key, order);
         Ok(())
     }
     /// The bytes that [`from_stored`] reads: the binary form.
-    pub fn stored(&self) -> Vec<u8> {
+    pub(crate) fn stored(&self) -> Vec<u8> {
         let mut out = Vec::new();
         if let Other::FoldedCiText(_, folding) = self {
             out.extend(folding.tag());
@@ -582,7 +582,7 @@ pub fn key_is_lossless(ty: DataType) -> bool {
 }
 
 /// Reads what [`Other::stored`] gave.
-pub fn from_stored(ty: DataType, bytes: &[u8]) -> Option<Result<Datum>> {
+pub(crate) fn from_stored(ty: DataType, bytes: &[u8]) -> Option<Result<Datum>> {
     if ty == DataType::CITEXT {
         let corrupt = || SqlError::new(SqlState::DATA_CORRUPTED, "malformed stored value: citext");
         return Some(citext::from_stored(bytes).map(Datum::from).ok_or_else(corrupt));

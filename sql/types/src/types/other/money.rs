@@ -78,7 +78,7 @@ pub fn parse(text: &str) -> Result<i64> {
 }
 
 /// Appends `$1,234.56` or `-$1,234.56`.
-pub fn write(value: i64, out: &mut String) {
+pub(crate) fn write(value: i64, out: &mut String) {
     let whole = (value.unsigned_abs() / 100).to_string();
     out.push_str(if value < 0 { "-$" } else { "$" });
     for (i, digit) in whole.chars().enumerate() {

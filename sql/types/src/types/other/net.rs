@@ -70,7 +70,7 @@ impl Inet {
     ///
     /// # Errors
     /// `22P02`
-    pub fn parse(text: &str, kind: Kind) -> Result<Inet> {
+    pub(crate) fn parse(text: &str, kind: Kind) -> Result<Inet> {
         let name = if kind == Kind::Cidr { "cidr" } else { "inet" };
         let bad = || bad_syntax(name, text);
         let (address, length) = match text.split_once('/') {
@@ -261,7 +261,7 @@ impl<const N: usize> Mac<N> {
     ///
     /// # Errors
     /// `22P02`
-    pub fn parse(text: &str) -> Result<Self> {
+    pub(crate) fn parse(text: &str) -> Result<Self> {
         let bad = || bad_syntax(Self::name(), text);
         let mut bytes = hardware(text, N == 8).ok_or_else(bad)?;
         if N == 8 && bytes.len() == 6 {
@@ -270,7 +270,7 @@ impl<const N: usize> Mac<N> {
         bytes.try_into().map(Mac).map_err(|_| bad())
     }
     /// Appends `08:00:2b:01:02:03`.
-    pub fn write(&self, out: &mut String) {
+    pub(crate) fn write(&self, out: &mut String) {
         for (i, b) in self.0.iter().enumerate() {
             out.push_str(&if i > 0 { format!(":{b:02x}") } else { format!("{b:02x}") });
         }

@@ -200,7 +200,7 @@ impl Shape {
             _ => None,
         }
     }
-    pub fn data_type(&self) -> DataType {
+    pub(crate) fn data_type(&self) -> DataType {
         DataType(match self {
             Shape::Point(_) => 600,
             Shape::Segment(_) => 601,
@@ -212,7 +212,7 @@ impl Shape {
         })
     }
     /// Reads the text form; None for another type.
-    pub fn parse(ty: DataType, text: &str) -> Option<Result<Shape>> {
+    pub(crate) fn parse(ty: DataType, text: &str) -> Option<Result<Shape>> {
         let two = |square| {
             let mut r = Reader { rest: text };
             let (_, p) = r.points(2, square)?;
@@ -237,7 +237,7 @@ impl Shape {
         Some(shape.ok_or_else(|| bad_syntax(ty.typname(), text)))
     }
     /// Appends the text form.
-    pub fn write(&self, digits: i32, out: &mut String) {
+    pub(crate) fn write(&self, digits: i32, out: &mut String) {
         let point = |p: &Point, out: &mut String| {
             out.push('(');
             write_f64(out, p.x, digits);
@@ -322,7 +322,7 @@ impl Shape {
         };
         matches!(ty.0, 600..=604 | 628 | 718).then(&mut read)
     }
-    pub fn size(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         match self {
             Shape::Path { points, .. } | Shape::Polygon(points) => size_of_val(&points[..]),
             _ => 0,

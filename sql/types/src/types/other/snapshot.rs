@@ -17,7 +17,7 @@ impl Snapshot {
     ///
     /// # Errors
     /// `22P02`
-    pub fn parse(text: &str, ty: &str) -> Result<Snapshot> {
+    pub(crate) fn parse(text: &str, ty: &str) -> Result<Snapshot> {
         let read = || {
             let number =
                 |s: &str| s.parse::<u64>().ok().filter(|n| (1..=i64::MAX as u64).contains(n) && s.bytes().all(|b| b.is_ascii_digit()));
@@ -38,7 +38,7 @@ impl Snapshot {
         read().ok_or_else(|| crate::types::text_io::bad_syntax(ty, text))
     }
     /// Appends the text form.
-    pub fn write(&self, out: &mut String) {
+    pub(crate) fn write(&self, out: &mut String) {
         let running: Vec<String> = self.running.iter().map(u64::to_string).collect();
         out.push_str(&format!("{}:{}:{}", self.xmin, self.xmax, running.join(",")));
     }

@@ -238,7 +238,7 @@ impl Query {
     }
 
     /// Every term, from the left.
-    pub fn terms<'a>(&'a self, out: &mut Vec<&'a Term>) {
+    pub(crate) fn terms<'a>(&'a self, out: &mut Vec<&'a Term>) {
         deeper(|| match self {
             Query::Term(term) => out.push(term),
             Query::Not(q) => q.terms(out),
@@ -261,7 +261,7 @@ impl Query {
         deepest
     }
     /// Terms and operators.
-    pub fn nodes(&self) -> usize {
+    pub(crate) fn nodes(&self) -> usize {
         deeper(|| {
             1 + match self {
                 Query::Term(_) => 0,
@@ -388,7 +388,7 @@ impl TsQuery {
     ///
     /// # Errors
     /// `42601`
-    pub fn parse(text: &str) -> Result<TsQuery> {
+    pub(crate) fn parse(text: &str) -> Result<TsQuery> {
         parse(text, &mut |term| Ok(Some(Query::Term(term)).into())).map(Part::finish)
     }
     /// Appends the text form.
@@ -435,10 +435,10 @@ impl TsQuery {
         Ok(TsQuery(if c.i32()? == 0 { None } else { Some(Query::read_binary(c, 0)?) }))
     }
     /// Most operators above a term.
-    pub fn depth(&self) -> usize {
+    pub(crate) fn depth(&self) -> usize {
         self.0.as_ref().map_or(0, Query::depth)
     }
-    pub fn size(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         self.nodes() * size_of::<Query>() + self.terms().iter().map(|t| t.text.len()).sum::<usize>()
     }
     /// Bytes in an order of the values: shorter ones first. The binary form begins with the number of nodes.

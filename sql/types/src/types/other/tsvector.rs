@@ -157,7 +157,7 @@ impl TsVector {
     ///
     /// # Errors
     /// `42601`, `54000` for a word that is too long.
-    pub fn parse(text: &str) -> Result<TsVector> {
+    pub(crate) fn parse(text: &str) -> Result<TsVector> {
         let bad = || SqlError::new(SqlState::SYNTAX_ERROR, format!("syntax error in tsvector: \"{text}\""));
         let mut lexemes = Vec::new();
         let mut rest = text.trim_start();
@@ -180,7 +180,7 @@ impl TsVector {
         Ok(TsVector::of(lexemes))
     }
     /// Appends the text form.
-    pub fn write(&self, out: &mut String) {
+    pub(crate) fn write(&self, out: &mut String) {
         for (i, lexeme) in self.lexemes.iter().enumerate() {
             if i > 0 {
                 out.push(' ');
@@ -238,7 +238,7 @@ impl TsVector {
     pub fn last_place(&self) -> u16 {
         self.lexemes.iter().filter_map(|l| l.places.last()).map(|p| p.at).max().unwrap_or(0)
     }
-    pub fn size(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         self.lexemes.iter().map(|l| size_of::<Lexeme>() + l.text.len() + l.places.len() * size_of::<Place>()).sum()
     }
     /// Bytes in an order of the values: by number of lexemes, then by what they are.

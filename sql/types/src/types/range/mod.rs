@@ -98,7 +98,7 @@ fn invalid(message: &str) -> SqlError {
 
 impl Bound {
     /// No end.
-    pub fn open() -> Self {
+    pub(crate) fn open() -> Self {
         Bound { value: None, inclusive: false }
     }
     /// An end that belongs to the range or not.
@@ -164,7 +164,7 @@ impl Range {
     ///
     /// # Errors
     /// `22000` when the ends are the wrong way round, `22003` when the normal form of an end does not exist.
-    pub fn new(ty: DataType, mut lower: Bound, mut upper: Bound) -> Result<Self> {
+    pub(crate) fn new(ty: DataType, mut lower: Bound, mut upper: Bound) -> Result<Self> {
         if let (Some(low), Some(high)) = (&lower.value, &upper.value) {
             match low.compare(high) {
                 Ordering::Greater => return Err(invalid("range lower bound must be less than or equal to range upper bound")),
@@ -215,7 +215,7 @@ impl Range {
     }
 
     /// The order of ranges: empty ones first, then by lower and upper end.
-    pub fn compare(&self, other: &Range) -> Ordering {
+    pub(crate) fn compare(&self, other: &Range) -> Ordering {
         match (&self.bounds, &other.bounds) {
             (None, None) => Ordering::Equal,
             (None, _) => Ordering::Less,
@@ -227,7 +227,7 @@ impl Range {
     }
 
     /// Bytes on the heap.
-    pub fn size(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         let bound = |b: &Bound| b.value.as_ref().map_or(0, Datum::size);
         size_of::<Range>() + self.bounds.as_ref().map_or(0, |(a, b)| bound(a) + bound(b))
     }
@@ -249,13 +249,13 @@ impl Multirange {
     }
 
     /// The order of sets: range by range, a shorter one first.
-    pub fn compare(&self, other: &Multirange) -> Ordering {
+    pub(crate) fn compare(&self, other: &Multirange) -> Ordering {
         let ranges = self.ranges.iter().zip(&other.ranges).map(|(a, b)| a.compare(b)).find(|o| o.is_ne());
         ranges.unwrap_or_else(|| self.ranges.len().cmp(&other.ranges.len()))
     }
 
     /// Bytes on the heap.
-    pub fn size(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         size_of::<Multirange>() + self.ranges.iter().map(Range::size).sum::<usize>()
     }
 }

@@ -152,7 +152,7 @@ impl Multirange {
         Multirange::new(self.ty, found)
     }
     /// `multirange @> element`
-    pub fn contains_element(&self, element: &Datum) -> bool {
+    pub(crate) fn contains_element(&self, element: &Datum) -> bool {
         self.ranges.iter().any(|r| r.contains_element(element))
     }
     /// `multirange @> range`

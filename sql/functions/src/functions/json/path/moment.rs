@@ -11,9 +11,9 @@ use crate::types::{DataType, Datum};
 /// A date or time, with the zone that its text named, in seconds west.
 #[derive(Clone, Debug)]
 pub(in crate::functions::json) struct Moment {
-    pub value: Datum,
-    pub ty: DataType,
-    pub west: i32,
+    pub(crate) value: Datum,
+    pub(crate) ty: DataType,
+    pub(crate) west: i32,
 }
 
 /// The forms that are tried when no template is given.

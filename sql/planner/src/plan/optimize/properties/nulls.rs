@@ -7,7 +7,7 @@ use crate::types::Datum;
 
 impl Rel {
     /// Whether no row of it has NULL in this column.
-    pub fn not_null(&self, col: ColId, infos: &[ColInfo]) -> bool {
+    pub(crate) fn not_null(&self, col: ColId, infos: &[ColInfo]) -> bool {
         not_null_columns(self, infos).contains(&col)
     }
 }

@@ -22,7 +22,7 @@ pub(crate) fn after_projection(exprs: &[(ColId, Expr)], input: &[OrderCol], want
 }
 
 /// The order after rows are locked. A locked row is replaced by its newest version, in which only the primary key is sure to be the same.
-pub fn after_lock(targets: &[LockRel], input: &[OrderCol]) -> Vec<OrderCol> {
+pub(crate) fn after_lock(targets: &[LockRel], input: &[OrderCol]) -> Vec<OrderCol> {
     let may_change = |target: &LockRel, col: ColId| {
         let is_key = |id: u32| target.table.table().is_some_and(|table| table.primary.keys.iter().any(|k| k.column == id));
         target.cols.iter().any(|(own, id)| *own == col && !is_key(*id))
@@ -31,7 +31,7 @@ pub fn after_lock(targets: &[LockRel], input: &[OrderCol]) -> Vec<OrderCol> {
 }
 
 /// Whether rows in this order come group by group: the groups are columns that lead the order, in any sequence.
-pub fn is_grouped(groups: &[(ColId, Expr)], order: &[OrderCol]) -> bool {
+pub(crate) fn is_grouped(groups: &[(ColId, Expr)], order: &[OrderCol]) -> bool {
     let Some(leading) = order.get(..groups.len()).filter(|leading| !leading.is_empty()) else { return false };
     // A nondeterministic collation leaves different texts interleaved.
     if leading.iter().any(|o| o.locale.as_ref().is_some_and(|locale| locale.starts_with(FOLDED))) {

@@ -58,7 +58,7 @@ pub(super) enum Format {
 }
 
 impl Format {
-    pub fn value(self, datum: &Datum, ty: DataType, io: Io<'_>) -> Result<Value> {
+    pub(crate) fn value(self, datum: &Datum, ty: DataType, io: Io<'_>) -> Result<Value> {
         // PostgreSQL has no binary form for privileges, and sends them as text.
         let has_binary_form = || ty.stored().element().unwrap_or(ty.stored()) != DataType::ACLITEM;
         if matches!(self, Format::Binary) && has_binary_form() {

@@ -89,13 +89,13 @@ impl Temporal {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RegexFlags {
     /// `i`
-    pub insensitive: bool,
+    pub(crate) insensitive: bool,
     /// `s`
-    pub dot_all: bool,
+    pub(crate) dot_all: bool,
     /// `m`
-    pub lines: bool,
+    pub(crate) lines: bool,
     /// `q`
-    pub literal: bool,
+    pub(crate) literal: bool,
 }
 
 impl RegexFlags {
@@ -235,7 +235,7 @@ impl JsonPath {
     ///
     /// # Errors
     /// `42601` with the place, `22P02` for an empty text.
-    pub fn parse(text: &str) -> Result<JsonPath> {
+    pub(crate) fn parse(text: &str) -> Result<JsonPath> {
         parse::parse(text)
     }
     /// Appends the normal form.
@@ -246,7 +246,7 @@ impl JsonPath {
         write_path(&self.path, true, out);
     }
     /// Approximate bytes held.
-    pub fn size(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         fn of(path: &Path) -> usize {
             path.iter()
                 .map(|item| {

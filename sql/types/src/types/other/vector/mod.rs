@@ -14,7 +14,7 @@ use crate::types::binary_io::Cursor;
 use crate::types::{Array, DataType, Datum};
 
 /// Dimensions of a `vector` or `halfvec`, and non-zero elements of a `sparsevec`.
-pub const ELEMENTS_MAX: usize = 16_000;
+pub(crate) const ELEMENTS_MAX: usize = 16_000;
 const SPARSE_DIMENSIONS_MAX: usize = 1_000_000_000;
 
 /// Which of the three types.
@@ -40,7 +40,7 @@ impl VectorKind {
     }
 
     /// The type.
-    pub fn data_type(self) -> DataType {
+    pub(crate) fn data_type(self) -> DataType {
         match self {
             Self::Single => DataType::VECTOR,
             Self::Half => DataType::HALFVEC,
@@ -155,7 +155,7 @@ impl Vector {
     ///
     /// # Errors
     /// As [`Vector::new`]; the array has several dimensions or a NULL.
-    pub fn from_array(kind: VectorKind, array: &Array) -> Result<Vector> {
+    pub(crate) fn from_array(kind: VectorKind, array: &Array) -> Result<Vector> {
         if array.dims.len() > 1 {
             return Err(invalid("array must be 1-D"));
         }
@@ -194,7 +194,7 @@ impl Vector {
     ///
     /// # Errors
     /// It does not fit that type.
-    pub fn convert(&self, kind: VectorKind) -> Result<Vector> {
+    pub(crate) fn convert(&self, kind: VectorKind) -> Result<Vector> {
         if kind == self.kind {
             return Ok(self.clone());
         }
@@ -226,7 +226,7 @@ impl Vector {
     }
 
     /// Bytes on the heap.
-    pub fn size(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         size_of_val(&*self.values) + size_of_val(&*self.positions)
     }
 

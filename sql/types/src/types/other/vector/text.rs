@@ -80,13 +80,13 @@ impl Vector {
     ///
     /// # Errors
     /// `22P02` for bad syntax, `22003` for an element that is out of range; those of [`Vector::new`].
-    pub fn parse(kind: VectorKind, text: &str) -> Result<Vector> {
+    pub(crate) fn parse(kind: VectorKind, text: &str) -> Result<Vector> {
         let parser = Parser { kind, text };
         if kind == VectorKind::Sparse { parser.sparse() } else { parser.dense() }
     }
 
     /// Appends the text form.
-    pub fn write(&self, out: &mut String) {
+    pub(crate) fn write(&self, out: &mut String) {
         let is_sparse = self.kind == VectorKind::Sparse;
         out.push(if is_sparse { '{' } else { '[' });
         for (at, (position, value)) in self.elements().enumerate() {

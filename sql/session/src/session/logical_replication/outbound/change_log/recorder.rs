@@ -36,7 +36,7 @@ const ROW_BYTES: usize = 768;
 pub(in crate::session) struct Recorders {
     cache: Mutex<Cache>,
     /// The copy that the last rewrite fills.
-    pub scratch_table: Option<Oid>,
+    pub(crate) scratch_table: Option<Oid>,
 }
 
 #[derive(Default)]

@@ -35,7 +35,7 @@ fn seal(txn: &mut Txn, label: Label) -> Result<()> {
 pub(in crate::session) struct SentMessages {
     hashes: Vec<u64>,
     /// So many of them belong to the present attempt. A retry sets this back.
-    pub current: usize,
+    pub(crate) current: usize,
 }
 
 impl SentMessages {

@@ -57,7 +57,7 @@ pub(in super::super) struct Encoder {
     view: Arc<SessionView>,
     format: Format,
     cancel: CancelToken,
-    pub out: FrameWriter,
+    pub(crate) out: FrameWriter,
     /// The transaction that has begun, and the LSN of its next change.
     open: Option<(Timestamp, u64)>,
     /// The last description that the consumer has of each relation.
