@@ -334,7 +334,8 @@ impl Inner {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{ManualClock, SimulatedClock};
+    use crate::SimulatedClock;
+    use crate::manual::ManualClock;
     use proptest::prelude::*;
 
     const BASE: u64 = 1_800_000_000_000_000_000;

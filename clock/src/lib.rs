@@ -19,6 +19,8 @@ mod entropy;
 pub mod heavy;
 pub mod histogram;
 mod host;
+#[cfg(test)]
+mod manual;
 mod mark;
 pub mod memory;
 mod physical;
@@ -37,6 +39,6 @@ pub use clock::{Clock, ClockError, ClockInterval};
 pub use entropy::{Entropy, Rng};
 pub use host::{BoundedClock, KernelClock, SharedHostClock};
 pub use mark::Mark;
-pub use physical::{ManualClock, PhysicalClock, PhysicalReading, SimulatedClock};
+pub use physical::{PhysicalClock, PhysicalReading, SimulatedClock};
 pub use task::TaskGroup;
 pub use timestamp::Timestamp;

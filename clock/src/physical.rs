@@ -8,7 +8,6 @@
 //! | [`crate::KernelClock`] | `CLOCK_REALTIME` | the kernel's maximum error, kept by chronyd or ntpd; refuses what is no bound |
 //! | [`crate::BoundedClock`] | `CLOCK_REALTIME` | stated by the operator |
 //! | [`crate::SharedHostClock`] | `CLOCK_REALTIME` | zero: every node reads the very same clock |
-//! | [`ManualClock`] | set by hand | set by hand |
 //! | [`SimulatedClock`] | tokio's (virtual) time + base + skew | declared; the simulator may lie with a skew beyond it |
 //!
 //! A source may have a monotonic clock beside, which nobody can set: then a step of its time of day is told from time that passes. The host's have. One without is taken at its word.
@@ -45,65 +44,6 @@ pub trait PhysicalClock: Send + Sync + fmt::Debug + 'static {
     /// Which run of the monotonic clock this is: readings of different runs cannot be compared. 0 if unknown.
     fn boot(&self) -> u64 {
         0
-    }
-}
-
-/// A clock set by hand, for tests and for injected skew.
-#[derive(Debug)]
-pub struct ManualClock {
-    unix_nanos: AtomicU64,
-    skew_nanos: AtomicI64,
-    error_nanos: AtomicU64,
-    failing: AtomicBool,
-}
-
-impl ManualClock {
-    /// A clock that stands at `unix_nanos` with error and skew zero. It must lie after 2024, the epoch of [`crate::Timestamp`].
-    pub(crate) fn new(unix_nanos: u64) -> Self {
-        ManualClock {
-            unix_nanos: AtomicU64::new(unix_nanos),
-            skew_nanos: AtomicI64::new(0),
-            error_nanos: AtomicU64::new(0),
-            failing: AtomicBool::new(false),
-        }
-    }
-
-    /// Sets the time before skew; backwards too.
-    pub(crate) fn set(&self, unix_nanos: u64) {
-        self.unix_nanos.store(unix_nanos, Ordering::SeqCst);
-    }
-
-    /// Moves the time forward.
-    pub(crate) fn advance(&self, by: Duration) {
-        self.unix_nanos.fetch_add(saturating_nanos(by), Ordering::SeqCst);
-    }
-
-    /// Reads `nanos` ahead of (or behind) the time that was set.
-    pub(crate) fn set_skew(&self, nanos: i64) {
-        self.skew_nanos.store(nanos, Ordering::SeqCst);
-    }
-
-    /// Declares this error bound; whether the skew keeps to it is the caller's choice.
-    pub(crate) fn set_error(&self, error: Duration) {
-        self.error_nanos.store(saturating_nanos(error), Ordering::SeqCst);
-    }
-
-    /// Makes reads fail as an undisciplined kernel's do, or work again.
-    #[cfg(test)]
-    pub(crate) fn set_failing(&self, failing: bool) {
-        self.failing.store(failing, Ordering::SeqCst);
-    }
-}
-
-impl PhysicalClock for ManualClock {
-    fn read(&self) -> Result<PhysicalReading, ClockError> {
-        if self.failing.load(Ordering::SeqCst) {
-            return Err(ClockError::Unsynchronised);
-        }
-        Ok(PhysicalReading {
-            unix_nanos: self.unix_nanos.load(Ordering::SeqCst).saturating_add_signed(self.skew_nanos.load(Ordering::SeqCst)),
-            error_nanos: self.error_nanos.load(Ordering::SeqCst),
-        })
     }
 }
 
@@ -186,7 +126,7 @@ impl PhysicalClock for SimulatedClock {
     }
 }
 
-fn saturating_nanos(duration: Duration) -> u64 {
+pub(crate) fn saturating_nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 

@@ -26,18 +26,6 @@ pub struct PlacementStatus {
 }
 
 impl PlacementStatus {
-    /// Name and value of every figure, for metrics.
-    pub(crate) fn counters(&self) -> Vec<(&'static str, u64)> {
-        vec![
-            ("leaseholder_ranges", self.ranges),
-            ("under_replicated_ranges", self.under_replicated),
-            ("over_replicated_ranges", self.over_replicated),
-            ("impaired_ranges", self.impaired),
-            ("changing_ranges", self.changing),
-            ("misplaced_ranges", self.misplaced),
-        ]
-    }
-
     /// The status of these ranges, whose lease `us` holds.
     pub fn of(ranges: &[Arc<RangeDescriptor>], nodes: &[Candidate], policy: &Policy, wishes: &Wishes, us: NodeId) -> Self {
         let mut status = PlacementStatus { ranges: ranges.len() as u64, ..Default::default() };

@@ -299,11 +299,6 @@ impl Store {
         self.ctx.publisher.backlog()
     }
 
-    /// The identity of this store.
-    pub(crate) fn node_id(&self) -> NodeId {
-        self.ctx.node
-    }
-
     /// Whether `node` was heard of within the suspicion time; this node itself always.
     pub fn is_live(&self, node: NodeId) -> bool {
         node == self.ctx.node || self.ctx.peers.peer(node).live()

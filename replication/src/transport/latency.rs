@@ -54,11 +54,6 @@ impl LatencyMatrix {
         self.round_trip(from, to) / 2
     }
 
-    /// Whether nothing is delayed.
-    pub(crate) fn is_empty(&self) -> bool {
-        self.round_trips.values().all(Duration::is_zero)
-    }
-
     fn pair(a: &str, b: &str) -> (String, String) {
         if a <= b { (a.into(), b.into()) } else { (b.into(), a.into()) }
     }

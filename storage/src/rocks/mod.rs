@@ -756,8 +756,3 @@ fn translate(error: rocksdb::Error) -> StorageError {
         _ => StorageError::Io(error.into_string()),
     }
 }
-
-/// Opens the store and hands it out as the disk seam.
-pub(crate) fn open(dir: impl AsRef<Path>, options: &RocksOptions) -> Result<Arc<dyn Engine>> {
-    Ok(Arc::new(RocksEngine::open(dir, options)?))
-}

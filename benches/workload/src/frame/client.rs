@@ -32,7 +32,7 @@ pub(crate) enum Done {
 }
 
 /// The state of one emulated user of a workload.
-pub(crate) trait User: Send + Sync + 'static {
+pub trait User: Send + Sync + 'static {
     /// A transaction with its parameters: those stay the same when it has to begin again.
     type Work: Send + Sync;
 

@@ -95,6 +95,7 @@ impl Options {
 }
 
 /// Runs the mix.
+#[cfg(test)]
 pub(crate) async fn measure(options: &Options) -> Result<Outcome> {
     measure_in_style(options, Style::Statements).await
 }

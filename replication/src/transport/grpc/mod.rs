@@ -335,6 +335,7 @@ impl GrpcTransport {
     }
 
     /// Counters since the start.
+    #[cfg(test)]
     pub(crate) fn counters(&self) -> Vec<(&'static str, u64)> {
         self.core.inbox.counters.snapshot()
     }

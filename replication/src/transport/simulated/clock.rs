@@ -44,7 +44,6 @@ pub struct SimulatedClock {
 
 impl SimulatedClock {
     /// From now on this clock is off true time by `nanos`. Beyond the error bound it breaks its promise: that is a fault, too.
-    #[cfg(test)]
     pub(crate) fn set_skew_nanos(&self, nanos: i64) {
         self.skew_nanos.store(nanos, Relaxed);
     }

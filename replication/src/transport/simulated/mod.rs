@@ -13,12 +13,14 @@
 //! Once a link has been cut for `break_after`, senders know
 //! (`Unreachable`). Messages held for a paused node arrive, in order, when it goes on.
 
+#[cfg(test)]
 mod clock;
 mod network;
 mod node;
 #[cfg(test)]
 mod tests;
 
-pub use clock::{SimulatedClock, SimulatedTime};
+#[cfg(test)]
+pub(crate) use clock::{SimulatedClock, SimulatedTime};
 pub use network::{SimulatedNetwork, SimulatedOptions, Traffic};
 pub use node::SimulatedTransport;

@@ -32,16 +32,6 @@ impl SimulatedTransport {
         SimulatedTransport { shared, address, epoch: site.epoch, node: OnceLock::new(), inbox, pending, peers }
     }
 
-    /// Where others reach this process.
-    pub(crate) fn address(&self) -> &str {
-        &self.address
-    }
-
-    /// Counters since the start.
-    pub(crate) fn counters(&self) -> Vec<(&'static str, u64)> {
-        self.inbox.counters.snapshot()
-    }
-
     fn packet(&self, to: Arc<str>, class: TrafficClass, service: Service, kind: Kind, body: Bytes) -> Packet {
         TransportCounters::add(&self.inbox.counters.envelopes_sent, 1);
         TransportCounters::add(&self.inbox.counters.bytes_sent, body.len() as u64);

@@ -81,17 +81,6 @@ impl Garbage {
     }
 }
 
-/// Collects for as long as it is polled, for programs that run no jobs.
-pub(crate) async fn run(store: &CatalogStore) {
-    let mut collector = Collector::default();
-    loop {
-        tokio::time::sleep(COLLECT_EVERY).await;
-        if let Err(error) = collector.collect(store).await {
-            tracing::debug!(%error, "removing rows of dropped tables was interrupted");
-        }
-    }
-}
-
 /// Whether there is any note.
 pub async fn exists(store: &CatalogStore) -> Result<bool> {
     let page = store.internal(|txn| Box::pin(async move { Ok(txn.scan(scan(Span::prefix(garbage_prefix()), 1)).await?) })).await?;

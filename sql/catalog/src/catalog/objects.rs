@@ -279,7 +279,7 @@ impl<T: Described> FromIterator<(Oid, Arc<T>)> for Objects<T> {
 }
 
 /// What a name stands for.
-pub(crate) trait Named: Copy + PartialEq {
+pub trait Named: Copy + PartialEq {
     /// The object that has the name.
     fn owner(self) -> Oid;
 }

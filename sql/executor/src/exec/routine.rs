@@ -106,7 +106,11 @@ pub(super) async fn call_one(callee: &Callee, args: &[Datum], cx: &mut ExecConte
 }
 
 /// Calls a function as a set: `emit` gets each value as a row of one column.
-pub(crate) async fn call_set(args: &[Datum], cx: &mut ExecContext<'_>, emit: &mut (dyn FnMut(Vec<Datum>) -> Result<()> + Send)) -> Result<()> {
+pub(crate) async fn call_set(
+    args: &[Datum],
+    cx: &mut ExecContext<'_>,
+    emit: &mut (dyn FnMut(Vec<Datum>) -> Result<()> + Send),
+) -> Result<()> {
     let mut values = match run_function(args, cx).await? {
         Returned::Value(value) => return emit(vec![value]),
         Returned::Set(values) => values,

@@ -191,15 +191,6 @@ impl std::fmt::Debug for FunctionDef {
     }
 }
 
-/// A call resolved by the binder.
-#[derive(Clone, Copy)]
-pub(crate) struct Resolved {
-    /// What to call.
-    pub def: &'static FunctionDef,
-    /// The concrete result type.
-    pub returns: DataType,
-}
-
 /// Every topic's bodies; the registry joins them with PostgreSQL's signatures.
 fn topics() -> Vec<&'static [args::Entry]> {
     let mut all = vec![

@@ -7,11 +7,11 @@
 //! 5. If all known arguments are of one type, assume the unknown ones are too.
 //! 6. One candidate left: that is it. None or several: `42883` or `42725`.
 
+use super::FunctionDef;
 use super::coerce::{
     array_of, can_coerce, category, element_of, implicit_cast, is_polymorphic, is_preferred, solve_polymorphic, type_name,
 };
 use super::registry::{OperatorDef, functions_named, is_installed, is_known_unsupported, needs_extension, operators_named};
-use super::{FunctionDef, Resolved};
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::DataType;
 
@@ -31,13 +31,6 @@ pub struct ResolvedCall {
     /// Arguments from here on are to be collected into one array (of the common type `arg_types` gives) before the call:
     /// the function is variadic and the call did not say `VARIADIC`. Not set for `VARIADIC "any"`, whose body takes them one by one.
     pub pack_from: Option<usize>,
-}
-
-impl ResolvedCall {
-    /// The part executors need.
-    pub(crate) fn resolved(&self) -> Resolved {
-        Resolved { def: self.def, returns: self.returns }
-    }
 }
 
 /// An operator call resolved.

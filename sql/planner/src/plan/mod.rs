@@ -198,7 +198,7 @@ pub fn prepare_for(
             collation::resolve(&mut bound.rel, &mut finished, cx)?;
         }
         padding::resolve(&mut bound.rel, &mut finished)?;
-        let plan = optimize::optimize_for(bound, finished, cx, fraction)?;
+        let plan = optimize::optimize(bound, finished, cx, fraction)?;
         if plan.depth() > MAX_PLAN_DEPTH {
             return Err(SqlError::new(SqlState::STATEMENT_TOO_COMPLEX, "the statement's plan is nested too deeply")
                 .hint("Simplify it, for instance by joining fewer subqueries at a time."));

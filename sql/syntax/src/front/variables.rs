@@ -112,6 +112,7 @@ impl Names {
     }
 
     /// What was in sight before the innermost block or loop.
+    #[cfg(test)]
     pub(crate) fn around(&self, sight: Sight) -> Sight {
         self.in_block(sight, "", false).1.map_or(Sight::default(), |start| start.before)
     }

@@ -64,6 +64,7 @@ impl Privileges {
     pub const MAINTAIN: Privileges = Privileges(1 << 14);
 
     /// The letters of release 15, in PostgreSQL's order.
+    #[cfg(test)]
     pub(crate) const LETTERS: &str = "arwdDxtXUCTcsA";
 
     /// All of several.

@@ -32,8 +32,6 @@ pub struct TypeInfo {
     pub storage: char,
     /// `typcollation`
     pub collation: u32,
-    /// Prefix of `typinput` (`…in`), `typoutput` (`…out`), `typreceive` (`…recv`) and `typsend` (`…send`).
-    pub(crate) io_prefix: &'static str,
 }
 
 impl From<&Row> for TypeInfo {
@@ -51,7 +49,6 @@ impl From<&Row> for TypeInfo {
             align: r.9,
             storage: r.10,
             collation: r.11,
-            io_prefix: r.12,
         }
     }
 }
@@ -352,18 +349,17 @@ fn own_layout(ty: DataType) -> Option<TypeInfo> {
         align: 'd',
         storage: 'x',
         collation: 0,
-        io_prefix: "array_",
     };
     Some(match ty.own_kind() {
         None => TypeInfo { align: if element?.is_enum() { 'i' } else { 'd' }, ..variable },
-        Some(OwnKind::Enum) => TypeInfo { len: 4, by_value: true, kind: 'e', align: 'i', storage: 'p', io_prefix: "enum_", ..variable },
+        Some(OwnKind::Enum) => TypeInfo { len: 4, by_value: true, kind: 'e', align: 'i', storage: 'p', ..variable },
         Some(OwnKind::Domain) => {
             let base = ty.base().info()?;
-            TypeInfo { ty, name: "???", kind: 'd', array: variable.array, element: 0, preferred: false, io_prefix: "domain_", ..base }
+            TypeInfo { ty, name: "???", kind: 'd', array: variable.array, element: 0, preferred: false, ..base }
         }
-        Some(OwnKind::Composite | OwnKind::Row(_)) => TypeInfo { kind: 'c', io_prefix: "record_", ..variable },
-        Some(OwnKind::Range) => TypeInfo { kind: 'r', io_prefix: "range_", ..variable },
-        Some(OwnKind::Multirange) => TypeInfo { kind: 'm', io_prefix: "multirange_", ..variable },
+        Some(OwnKind::Composite | OwnKind::Row(_)) => TypeInfo { kind: 'c', ..variable },
+        Some(OwnKind::Range) => TypeInfo { kind: 'r', ..variable },
+        Some(OwnKind::Multirange) => TypeInfo { kind: 'm', ..variable },
     })
 }
 

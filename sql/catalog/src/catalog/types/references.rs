@@ -170,11 +170,6 @@ pub fn is_read_by_settings(ty: DataType) -> bool {
     matches!(part, DataType::TIMESTAMPTZ | DataType::TIMESTAMP | DataType::DATE | DataType::TIME | DataType::TIMETZ | DataType::INTERVAL)
 }
 
-/// Rewrites syntax that was bound, and whose `literals` were read as these values, in the unpinned form.
-pub(crate) fn store(tree: &mut impl VisitMut, literals: &[TypedLiteral]) {
-    Literals::new(literals, neutral_session(), false).rewrite(tree);
-}
-
 /// The same in pinned form, if `pins`. `session` has read the literals.
 pub fn store_as(tree: &mut impl VisitMut, literals: &[TypedLiteral], session: &SessionView, pins: bool) {
     Literals::new(literals, session, pins).rewrite(tree);

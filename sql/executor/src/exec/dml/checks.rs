@@ -31,7 +31,12 @@ pub(crate) fn check_row(relation: &RelationDescriptor, checks: &RowChecks, row: 
 }
 
 /// Computes generated columns of `row` and checks NOT NULL and CHECK constraints. For tables without a check that [`calls_functions`].
-pub(crate) fn check_constraints(relation: &RelationDescriptor, checks: &RowChecks, row: &mut [Datum], cx: &mut ExecContext<'_>) -> Result<()> {
+pub(crate) fn check_constraints(
+    relation: &RelationDescriptor,
+    checks: &RowChecks,
+    row: &mut [Datum],
+    cx: &mut ExecContext<'_>,
+) -> Result<()> {
     complete(relation, checks, row, cx)?;
     for (name, expr) in due_checks(relation, checks, cx) {
         let value = eval(expr, row, &mut cx.eval())?;

@@ -451,7 +451,14 @@ impl TableWriter {
     }
 
     /// Writes the difference between two versions of a row. [`TableWriter::keys_to_learn`] are in `known`.
-    pub(crate) fn change(&self, old: &[Entry], row: &[Datum], new: Vec<Entry>, known: &mut UniqueKeys, cx: &mut ExecContext<'_>) -> Result<()> {
+    pub(crate) fn change(
+        &self,
+        old: &[Entry],
+        row: &[Datum],
+        new: Vec<Entry>,
+        known: &mut UniqueKeys,
+        cx: &mut ExecContext<'_>,
+    ) -> Result<()> {
         for entry in new.iter().filter(|e| e.unique) {
             let stays = old.iter().any(|o| o.key == entry.key && (o.value == entry.value || !self.is_of_another_row(o, known)));
             if let (false, Some(Some(stored))) = (stays, known.get(&entry.key))

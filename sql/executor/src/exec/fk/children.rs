@@ -149,7 +149,12 @@ async fn by_rows(
 }
 
 /// Whole rows of the child whose foreign key is one of `keys` (in child types), locked if asked. Each row comes once, in the order of `keys`.
-pub(crate) async fn rows(key: &ForeignKey, keys: &[Vec<Datum>], lock: Option<LockStrength>, cx: &mut ExecContext<'_>) -> Result<Vec<Vec<Datum>>> {
+pub(crate) async fn rows(
+    key: &ForeignKey,
+    keys: &[Vec<Datum>],
+    lock: Option<LockStrength>,
+    cx: &mut ExecContext<'_>,
+) -> Result<Vec<Vec<Datum>>> {
     rows_by(key, &key.descriptor()?.columns, keys, lock, cx).await
 }
 

@@ -48,7 +48,13 @@ impl Stretch {
 }
 
 /// Appends the stretches of `range`, whose expressions see `row`; in the order of the index, or bucket by bucket.
-pub(crate) fn stretches(layout: &IndexLayout, range: &IndexRange, row: &[Datum], cx: &mut EvalCx<'_>, out: &mut Vec<Stretch>) -> Result<()> {
+pub(crate) fn stretches(
+    layout: &IndexLayout,
+    range: &IndexRange,
+    row: &[Datum],
+    cx: &mut EvalCx<'_>,
+    out: &mut Vec<Stretch>,
+) -> Result<()> {
     let mut prefix = layout.prefix.clone();
     let last = range.equal.len().checked_sub(1).filter(|_| range.any);
     for (at, expr) in range.equal.iter().enumerate() {

@@ -80,16 +80,11 @@ use crate::error::Result;
 /// Nodes of a tree that take as much stack as one level of nested syntax.
 const NODES_PER_LEVEL: usize = 8;
 
-/// Makes a bound statement a plan whose columns are its output.
+/// Makes a bound statement a plan whose columns are its output. `fraction`: the share of its rows that is likely to be fetched.
 ///
 /// # Errors
 /// What cannot be planned; what [`cancel::check`] says, for huge statements take their time.
-pub(crate) fn optimize(bound: Bound, finished: Finished, cx: &PlanContext<'_>) -> Result<Plan> {
-    optimize_for(bound, finished, cx, None)
-}
-
-/// The same if only this `fraction` of its rows is likely to be fetched.
-pub(super) fn optimize_for(bound: Bound, finished: Finished, cx: &PlanContext<'_>, fraction: Option<f64>) -> Result<Plan> {
+pub(super) fn optimize(bound: Bound, finished: Finished, cx: &PlanContext<'_>, fraction: Option<f64>) -> Result<Plan> {
     let budget = limits::budget(&bound.rel, &finished.subqueries)?;
     // Rewrites have no errors of their own, and change nothing but the tree that they were given: they may be left by unwinding.
     crate::front::with_stack(budget.depth / NODES_PER_LEVEL, || {

@@ -177,7 +177,7 @@ pub struct JsonNode<E> {
     /// The type after RETURNING, or that of a column.
     pub returning: Option<DataType>,
     pub returning_format: Option<JsonFormat>,
-    pub(crate) on_null: Option<OnNull>,
+    pub on_null: Option<OnNull>,
     pub has_unique_keys: bool,
     /// It is the `JSON_ARRAYAGG` that `JSON_ARRAY(query)` stands for.
     pub is_of_query: bool,

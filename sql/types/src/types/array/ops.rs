@@ -13,10 +13,6 @@ fn subscript_error(message: &str) -> SqlError {
 }
 
 impl Array {
-    /// Whether it is `{}`.
-    pub(crate) fn is_empty(&self) -> bool {
-        self.elements.is_empty()
-    }
     fn equal(&self, a: &Datum, b: &Datum) -> bool {
         compare_typed(self.element, a, b).is_eq()
     }
@@ -34,10 +30,6 @@ impl Array {
             at = at * *length as usize + i as usize;
         }
         Some(at)
-    }
-    /// `a[i][j]…`: NULL when out of bounds or of another number of dimensions.
-    pub(crate) fn get(&self, subscripts: &[i32]) -> Datum {
-        self.offset(subscripts).map_or(Datum::Null, |at| self.elements[at].clone())
     }
     /// `a[l:u]…`: a missing bound is the array's own; a missing dimension is taken whole. The result's lower bounds are 1.
     pub(crate) fn slice(&self, bounds: &[(Option<i32>, Option<i32>)]) -> Array {
@@ -163,11 +155,6 @@ impl Array {
         };
         Ok(Array { element: self.element, dims, elements: [&self.elements[..], &other.elements].concat() })
     }
-    /// `array_position(a, value, start)`; NULL finds NULL. `0A000` for more than one dimension.
-    pub(crate) fn position(&self, value: &Datum, start: Option<i32>) -> Result<Option<i32>> {
-        let all = self.positions(value)?;
-        Ok(all.into_iter().find(|p| start.is_none_or(|s| *p >= s)))
-    }
     /// `array_positions(a, value)`
     pub fn positions(&self, value: &Datum) -> Result<Vec<i32>> {
         match self.dims[..] {
@@ -206,21 +193,6 @@ impl Array {
         let elements = self.elements.iter().map(|e| if hit(e) { to.clone() } else { e.clone() }).collect();
         Array { element: self.element, dims: self.dims.clone(), elements }
     }
-    /// `array_lower(a, dim)`; dimensions count from 1.
-    pub(crate) fn lower(&self, dim: i32) -> Option<i32> {
-        self.dimension(dim).map(|d| d.1)
-    }
-    /// `array_upper(a, dim)`
-    pub(crate) fn upper(&self, dim: i32) -> Option<i32> {
-        self.dimension(dim).map(|d| d.1 + d.0 - 1)
-    }
-    /// `array_length(a, dim)`
-    pub(crate) fn length(&self, dim: i32) -> Option<i32> {
-        self.dimension(dim).map(|d| d.0)
-    }
-    fn dimension(&self, dim: i32) -> Option<(i32, i32)> {
-        usize::try_from(dim).ok().and_then(|d| d.checked_sub(1)).and_then(|d| self.dims.get(d)).copied()
-    }
     /// `array_dims(a)`: `[1:2][1:3]`; None for `{}`.
     pub fn dims_text(&self) -> Option<String> {
         let text: String =
@@ -236,25 +208,4 @@ impl Array {
         let Some((_, lower)) = self.dims.first() else { return Ok(self.clone()) };
         Ok(self.slice(&[(None, Some(lower + (length - n) - 1))]))
     }
-}
-
-/// `array_fill(value, lengths, lower bounds)`
-pub(crate) fn fill(element: crate::types::DataType, value: &Datum, lengths: &[i32], lowers: Option<&[i32]>) -> Result<Array> {
-    if lengths.len() > MAX_DIMENSIONS {
-        return Err(super::too_many_dimensions(lengths.len()));
-    }
-    if lowers.is_some_and(|l| l.len() != lengths.len()) {
-        return Err(subscript_error("wrong number of array subscripts").detail("Low bound array has different size than dimensions array."));
-    }
-    let mut count = usize::from(!lengths.is_empty());
-    for length in lengths {
-        let length = usize::try_from(*length).map_err(|_| too_large())?;
-        count = count.checked_mul(length).filter(|n| *n <= MAX_ELEMENTS).ok_or_else(too_large)?;
-    }
-    if count == 0 {
-        return Ok(Array::empty(element));
-    }
-    let _claim = limits::reserve_array(count, count.saturating_mul(value.size() - size_of::<Datum>()))?;
-    let dims = lengths.iter().enumerate().map(|(i, n)| (*n, lowers.map_or(1, |l| l[i]))).collect();
-    Ok(Array { element, dims, elements: vec![value.clone(); count] })
 }

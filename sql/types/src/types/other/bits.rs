@@ -42,10 +42,6 @@ pub enum Join {
 }
 
 impl Bits {
-    /// A string of `len` zeros.
-    pub(crate) fn zeros(len: usize) -> Bits {
-        Bits { len, bytes: vec![0; len.div_ceil(8)] }
-    }
     /// Bits in the order of an iterator.
     pub fn collect(bits: impl Iterator<Item = bool>) -> Bits {
         let mut out = Bits::default();

@@ -151,10 +151,6 @@ impl Multirange {
         }
         Multirange::new(self.ty, found)
     }
-    /// `multirange @> element`
-    pub(crate) fn contains_element(&self, element: &Datum) -> bool {
-        self.ranges.iter().any(|r| r.contains_element(element))
-    }
     /// `multirange @> range`
     pub fn contains(&self, range: &Range) -> bool {
         range.is_empty() || self.ranges.iter().any(|r| r.contains(range))
