@@ -11,7 +11,7 @@ use crate::client::{Client, Gateways, simulated};
 use meridian_sql::catalog::{keys, large_values};
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
-use meridian_txn::api::span_config::{SpanConfig, span_config_key, span_config_rows};
+use meridian_txn::api::span_config::{LocalReads, SpanConfig, span_config_key, span_config_rows};
 use meridian_txn::api::{Columns, Scan, TxnOptions};
 use meridian_txn::solo::REGIONS;
 
@@ -124,6 +124,29 @@ fn a_shop_in_three_regions() {
 #[test]
 fn regions_come_and_go() {
     play("database.txt");
+}
+
+#[test]
+fn the_setting_local_reads() {
+    play("local_reads.txt");
+}
+
+#[test]
+fn local_reads_reach_the_spans_of_all_tables_and_of_nothing_else() {
+    simulated(async {
+        let (gateways, [mut us, mut eu, _]) = three(1, 3).await;
+        us.all("create table before (id serial primary key, v text) locality regional by row").await;
+        for (name, mode) in [("on", LocalReads::On), ("regional", LocalReads::Regional), ("off", LocalReads::Off)] {
+            us.all(&format!("alter database defaultdb set local_reads = {name}; create table after_{name} (id int primary key)")).await;
+            us.all(&format!("alter table after_{name} configure zone using range_max_bytes = 67108864")).await;
+            for (start, config) in wishes(&gateways).await {
+                let is_of_table = start >= keys::table_prefix(keys::SEQUENCE_STORAGE + 1);
+                assert_eq!(config.local_reads, if is_of_table { mode } else { LocalReads::Off }, "{start:02x?}");
+            }
+            let plan = eu.run(&format!("explain select * from after_{name}")).await.expect("a plan").concat().join("\n");
+            assert_eq!(plan.contains(&format!("read after_{name} in us-east")), mode == LocalReads::Off, "{plan}");
+        }
+    });
 }
 
 #[test]

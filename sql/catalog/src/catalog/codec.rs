@@ -81,6 +81,9 @@ const UNMARKED_TEMPLATE_FIELD: u32 = 34;
 /// The number of the field with the mark of a `SQL_ASCII` database.
 const SQL_ASCII_FIELD: u32 = 74;
 
+/// The number of the field with a database's `local_reads`, from cluster version 11.
+const LOCAL_READS_FIELD: u32 = 80;
+
 /// The number of the field with the sort keys of a table's indexes by id.
 const SORT_KEYS_FIELD: u32 = 70;
 
@@ -178,7 +181,7 @@ stored_form! {
         system_columns: BTreeMap<(Oid, u32), Vec<AclItem>>,
         collations: Vec<CollationDescriptor>,
     }
-    transient { type_options, locale, has_simple_citext_folding, is_unmarked_template, is_sql_ascii, event_triggers, replication }
+    transient { type_options, locale, has_simple_citext_folding, is_unmarked_template, is_sql_ascii, event_triggers, replication, local_reads }
 }
 
 stored_form! {
@@ -546,7 +549,10 @@ impl Descriptor {
                 put(writer, SQL_ASCII_FIELD, &database.is_sql_ascii)?;
                 put(writer, CITEXT_FOLDING_FIELD, &database.has_simple_citext_folding)?;
                 put(writer, UNMARKED_TEMPLATE_FIELD, &database.is_unmarked_template)?;
-                put(writer, EVENT_TRIGGERS_FIELD, &database.event_triggers)
+                put(writer, EVENT_TRIGGERS_FIELD, &database.event_triggers)?;
+                writer
+                    .field(Version::LOCAL_READS, LOCAL_READS_FIELD, &database.local_reads)
+                    .map_err(|early| SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, format!("local_reads: {early}")))
             }
             Descriptor::Schema(schema) => put(writer, TAIL_FIELD, &SchemaTail::of(schema)),
             Descriptor::Role(role) => {
@@ -581,6 +587,7 @@ impl Descriptor {
                 database.has_simple_citext_folding = fields.take(CITEXT_FOLDING_FIELD)?;
                 database.is_unmarked_template = fields.take(UNMARKED_TEMPLATE_FIELD)?;
                 database.event_triggers = fields.take(EVENT_TRIGGERS_FIELD)?;
+                database.local_reads = fields.take(LOCAL_READS_FIELD)?;
             }
             Descriptor::Schema(schema) => fields.take::<SchemaTail>(TAIL_FIELD)?.apply(schema),
             Descriptor::Role(role) => {

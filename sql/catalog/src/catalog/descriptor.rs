@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::advice::{ColumnAdvice, ReplicaIdentity};
 use super::collation::CollationDescriptor;
+use super::locality::local_reads::LocalReads;
 use super::locality::{Regions, TableLocality, Zone};
 pub use super::partition::descriptor::{Division, OnlyOf, OwnIndex, Part, PartRows, PartitionBound, PartitionOf, Partitioned, RangeBound};
 use super::trigger::Triggers;
@@ -67,6 +68,8 @@ pub struct DatabaseDescriptor {
     pub system: BTreeMap<Oid, Vec<AclItem>>,
     /// The regions that it is spread over.
     pub regions: Option<Regions>,
+    /// `SET local_reads`. It is off in a database without regions.
+    pub local_reads: LocalReads,
     /// `CONFIGURE ZONE`
     pub zone: Option<Box<Zone>>,
     /// Privileges on columns of system relations, by relation and column number.

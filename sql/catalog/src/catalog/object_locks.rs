@@ -377,7 +377,7 @@ impl<'a> ChangeLocks<'a> {
 
 fn is_restricted(before: &DatabaseDescriptor, after: &DatabaseDescriptor) -> bool {
     let has_extension = |id: Oid| after.extensions.iter().any(|extension| extension.id == id);
-    (&before.regions, &before.zone) != (&after.regions, &after.zone)
+    (&before.regions, &before.zone, before.local_reads) != (&after.regions, &after.zone, after.local_reads)
         || !before.collations.iter().all(|collation| after.collations.contains(collation))
         || !before.extensions.iter().all(|extension| has_extension(extension.id))
 }

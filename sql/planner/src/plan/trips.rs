@@ -6,6 +6,7 @@ use super::expr::Expr;
 use super::node::{Insert, MergeAction, Node, Plan, Scan};
 use super::{region_key, walk};
 use crate::catalog::descriptor::{IndexDescriptor, IndexState, Oid, RelationDescriptor, RelationKind};
+use crate::catalog::locality::local_reads::LocalReads;
 use crate::catalog::locality::regional_sequence::{Counters, KeyOwners};
 use crate::catalog::locality::{Regions, Survival, TableLocality};
 use crate::catalog::snapshot::CatalogSnapshot;
@@ -95,6 +96,23 @@ impl Estimator<'_> {
         (home != self.region).then(|| home.clone())
     }
 
+    /// The `local_reads` of a table's database, if the gateway's region has a replica of the table.
+    fn local_reads(&self, table: &RelationDescriptor) -> LocalReads {
+        let has_replica = !self.regions.restricted && self.regions.named(self.region).is_some();
+        self.catalog.databases.get(&table.database).filter(|_| has_replica).map_or(LocalReads::Off, |database| database.local_reads)
+    }
+
+    /// Whether a replica in the gateway's region answers the plain reads of a table.
+    fn is_read_nearby(&self, table: &RelationDescriptor) -> bool {
+        table.locality == Some(TableLocality::Global)
+            || match self.local_reads(table) {
+                LocalReads::On => true,
+                // The lag covers only the distance from the primary region.
+                LocalReads::Regional => table.by_row().is_none() && self.far_home(table).is_none_or(|home| home == self.regions.primary),
+                LocalReads::Off | LocalReads::Auto => false,
+            }
+    }
+
     /// `is_optimistic`: the commit validates a row that the statement reads from a replica nearby.
     fn visit(&mut self, plan: &Plan, is_optimistic: bool) {
         walk::inputs(plan).into_iter().for_each(|(input, _)| self.visit(input, is_optimistic));
@@ -141,9 +159,11 @@ impl Estimator<'_> {
 
     fn scan(&mut self, scan: &Scan) {
         let (table, home) = (&scan.table, self.regions.named(self.region).map(|region| region.number));
+        if scan.lock.is_none() && self.is_read_nearby(table) {
+            return;
+        }
         if table.by_row().is_none() {
-            let is_read_nearby = table.locality == Some(TableLocality::Global) && scan.lock.is_none();
-            if let Some(home) = self.far_home(table).filter(|_| !is_read_nearby) {
+            if let Some(home) = self.far_home(table) {
                 self.certain(format!("read {} in {home}", table.name));
             }
             return;
@@ -202,7 +222,7 @@ impl Estimator<'_> {
                 self.check(format!("check {keys} in {home}"));
             }
         }
-        if relation.locality == Some(TableLocality::Global) {
+        if relation.locality == Some(TableLocality::Global) || self.local_reads(relation) == LocalReads::On {
             self.estimate.reasons.push(format!("0: the commit waits until all regions can read {}", relation.name));
         }
         let (catalog, mut far) = (self.catalog, Vec::new());

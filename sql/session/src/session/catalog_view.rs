@@ -170,6 +170,9 @@ impl Session {
                 catalog = txn.catalog.insert(Arc::new(maintaining)).clone();
             }
         }
+        if !txn.in_the_past {
+            self.env.follow_local_reads(&catalog);
+        }
         if self.transaction().view.present_is_due {
             self.look_at_present().await?;
         }

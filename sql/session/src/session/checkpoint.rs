@@ -138,6 +138,7 @@ impl Session {
             sequences, rng, functions, view,
             // In `transaction`, or derived from the settings and the catalog.
             settings: _, viewed: _, modes: _, plan_environment: _, role: _, temporary_schema: _, names: _, types: _, transaction_timeout: _, encoding: _,
+            local_reads: _, followed_catalog: _,
             // A call restores these when it returns.
             blocks: _, routines: _,
             // They hold for all tries of a statement.

@@ -14,6 +14,9 @@ use super::functions::SessionFunctions;
 use super::settings::{Settings, SocketSettings, identifier_list};
 use crate::cancel::CancelToken;
 use crate::catalog::descriptor::Oid;
+use crate::catalog::locality::local_reads::{self, LocalReads};
+use crate::catalog::snapshot::CatalogSnapshot;
+use crate::catalog::uses;
 use crate::encoding::ClientEncoding;
 use crate::exec::TableExpressions;
 use crate::exec::sequence::Sequences;
@@ -47,6 +50,10 @@ pub(crate) struct Environment {
     pub(super) viewed: Arc<BTreeMap<String, String>>,
     /// The modes of the open or the last transaction, as the view has them.
     pub(super) modes: ShownModes,
+    /// The database's `local_reads`, in the last catalog that the session has used.
+    pub(super) local_reads: LocalReads,
+    /// The version of that catalog.
+    pub(super) followed_catalog: u64,
     /// What plans depend on besides text and catalog.
     pub plan_environment: Arc<str>,
     /// Cached sequence values.
@@ -132,6 +139,8 @@ impl Environment {
             view: Arc::new(SessionView { client: start.client.clone(), ..view(&settings, &start.database, pid) }),
             viewed: Arc::default(),
             modes,
+            local_reads: LocalReads::Off,
+            followed_catalog: 0,
             plan_environment: Arc::from(""),
             settings,
             sequences: Sequences::default(),
@@ -166,8 +175,24 @@ impl Environment {
         }
     }
 
+    /// Takes the database's `local_reads` from `catalog`.
+    pub(super) fn follow_local_reads(&mut self, catalog: &CatalogSnapshot) {
+        if std::mem::replace(&mut self.followed_catalog, catalog.version) == catalog.version {
+            return;
+        }
+        let mode = uses::unnoted(|| catalog.databases.get(&self.connected)).map_or(LocalReads::Off, |database| database.local_reads);
+        if std::mem::replace(&mut self.local_reads, mode) != mode {
+            self.refresh();
+        }
+    }
+
     /// After a setting has changed.
     pub fn refresh(&mut self) {
+        // A rollback restores the settings, and this one is not the session's to restore.
+        let mode = local_reads::name_of(self.local_reads);
+        if self.settings.get(local_reads::SETTING).is_ok_and(|shown| shown != mode) {
+            self.settings.force(local_reads::SETTING, mode);
+        }
         // It holds the view.
         *self.names.lock() = None;
         let mut view = view(&self.settings, &self.database, self.pid);

@@ -268,6 +268,7 @@ impl Session {
         let replication = logical_replication::ReplicationConnection::open(start, role)?;
         let mut session = Session::assemble(db, settings, start, pid, (role.id, database.id));
         session.replication = replication;
+        session.env.follow_local_reads(catalog);
         session.list(start);
         session.cancel.attach();
         Ok(session)

@@ -12,7 +12,7 @@ use super::api::{Field, ResultSink};
 use super::show::{field, text};
 use crate::catalog::descriptor::*;
 use crate::catalog::keys::{index_prefix, partition_prefix, table_prefix};
-use crate::catalog::locality::{Region, Regions, Zone, default_zone, of_relation, zone_words};
+use crate::catalog::locality::{Region, Regions, Zone, default_zone, local_reads, of_relation, zone_words};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{RegionsShown, ZoneTarget};
@@ -41,9 +41,12 @@ pub(super) fn fields(shown: &RegionsShown) -> Arc<[Field]> {
         RegionsShown::OfDatabase(_) => {
             &[("database", DataType::TEXT), ("region", DataType::TEXT), ("primary", DataType::BOOL), ("zones", DataType::TEXT_ARRAY)]
         }
-        RegionsShown::OfDatabases => {
-            &[("database_name", DataType::TEXT), ("regions", DataType::TEXT_ARRAY), ("primary_region", DataType::TEXT)]
-        }
+        RegionsShown::OfDatabases => &[
+            ("database_name", DataType::TEXT),
+            ("regions", DataType::TEXT_ARRAY),
+            ("primary_region", DataType::TEXT),
+            (local_reads::SETTING, DataType::TEXT),
+        ],
         RegionsShown::Survival(_) => &[("database", DataType::TEXT), ("survival_goal", DataType::TEXT)],
         RegionsShown::Zone(_) | RegionsShown::Zones => &[("target", DataType::TEXT), ("raw_config_sql", DataType::TEXT)],
     };
@@ -116,7 +119,8 @@ impl Session {
                 let row = |database: &Arc<DatabaseDescriptor>| {
                     let regions = database.regions.as_ref();
                     let primary = regions.map_or(Datum::Null, |regions| text(&regions.primary));
-                    vec![text(&database.name), list(regions.map(Regions::names).unwrap_or_default()), primary]
+                    let mode = text(local_reads::name_of(database.local_reads));
+                    vec![text(&database.name), list(regions.map(Regions::names).unwrap_or_default()), primary, mode]
                 };
                 catalog.databases.values().filter(|d| !crate::catalog::templates::is_template(d.id)).map(row).collect()
             }

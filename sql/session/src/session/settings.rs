@@ -31,6 +31,7 @@ pub(super) use values::{boolean, identifier_list, millis};
 use values::{invalid, kibibytes, normalise, read_only, show_blocks, show_kibibytes, show_millis};
 
 use super::transaction::level_named;
+use crate::catalog::locality::local_reads;
 use crate::encoding::Encoding;
 use crate::error::{Result, SqlError, SqlState};
 use crate::procedural::extra_checks;
@@ -295,6 +296,7 @@ pub const SETTINGS: &[Setting] = &[
     s("lc_numeric", "C", Kind::Only(&["c", "en_us.utf-8", ""]), "to_char always uses the separators of the C locale."),
     s("lc_time", "C", Kind::Only(&["c", "en_us.utf-8", ""]), "to_char always uses English names of days and months."),
     s("lo_compat_privileges", "off", Kind::Bool, "Leaves out the checks of privileges on large objects, of which there are none."),
+    s(local_reads::SETTING, "off", Kind::ReadOnly, "How other regions read the session's database. ALTER DATABASE sets it."),
     s("locality", "", Kind::ReadOnly, "Shows where the node stands that serves this session."),
     s("lock_timeout", "0", Kind::Millis, "Cancels a statement that has waited this long for one lock."),
     s(

@@ -14,6 +14,7 @@ use super::transaction::{BeginOptions, level, level_named};
 use super::{Session, settings};
 use crate::catalog::colocation::{index_spans, table_spans};
 use crate::catalog::descriptor::{Oid, RelationDescriptor, RelationKind};
+use crate::catalog::locality::local_reads;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{RightsStatement, SettingValue};
@@ -118,6 +119,9 @@ impl Session {
             }
             front::Session::Show(name) if name == SUBSCRIPTIONS => Box::pin(self.show_subscriptions(sink)).await,
             front::Session::Show(name) => {
+                if name.eq_ignore_ascii_case(local_reads::SETTING) {
+                    self.catalog().await?;
+                }
                 let value = self.shown(name)?;
                 sink.begin(&Arc::from([field(show_name(name), DataType::TEXT)])).await?;
                 sink.rows(&[text(value)], self.io()).await?;

@@ -96,7 +96,7 @@ impl References<'_> {
         let DatabaseDescriptor {
             id, owner, extensions, grants, settings, default_grants, functions, system, regions, system_columns, collations, type_options,
             event_triggers, replication, name: _, comment: _, connection_limit: _, zone: _, locale: _, has_simple_citext_folding: _,
-            is_unmarked_template: _, is_sql_ascii: _,
+            is_unmarked_template: _, is_sql_ascii: _, local_reads: _,
         } = database;
         // A copy of a database has no publications and no subscriptions.
         *replication = Default::default();

@@ -20,6 +20,7 @@
 //!   placing  writes what has changed of it, in the schema change's transaction
 //!   areas    the same for the buckets of co-located tables
 //!   default_zone  the zone around all others
+//!   local_reads  the setting that lets every region read from its own replicas
 //!   migration  updates the placement that earlier versions have stored
 //!   zone     what CONFIGURE ZONE can say
 //!   words    localities and zones as SQL
@@ -32,6 +33,7 @@
 mod areas;
 pub mod confinement;
 pub mod default_zone;
+pub mod local_reads;
 mod migration;
 pub mod parameters;
 mod placing;

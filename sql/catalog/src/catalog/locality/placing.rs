@@ -69,7 +69,8 @@ impl Placing {
             Kind::Database => {
                 let placed = |snapshot: &CatalogSnapshot| {
                     let database = snapshot.databases.get(&oid)?;
-                    Some((database.regions.clone(), database.zone.clone())).filter(|placed| *placed != (None, None))
+                    let is_placed = database.regions.is_some() || database.zone.is_some();
+                    is_placed.then(|| (database.regions.clone(), database.zone.clone(), database.local_reads))
                 };
                 if placed(then) == placed(now) {
                     return;

@@ -119,6 +119,22 @@ fn wished(relation: &RelationDescriptor, database: &DatabaseDescriptor) -> Vec<S
 }
 
 #[test]
+fn every_span_of_a_table_has_the_local_reads_of_its_database() {
+    let zone = Some(Box::new(Zone { range_mib: Some(64), global_reads: Some(false), ..Zone::default() }));
+    let local_reads = local_reads::LocalReads::Regional;
+    let database = DatabaseDescriptor { local_reads, zone: zone.clone(), ..database(Some(regions(Survival::Zone, false))) };
+    for locality in [None, Some(TableLocality::Global), Some(TableLocality::ByTable(Some("eu".into()))), Some(by_row())] {
+        let relation = RelationDescriptor { zone: zone.clone(), ..table(locality) };
+        let spans = wishes::of_table_with(&relation, &database, &BTreeMap::new(), true);
+        assert!(!spans.is_empty());
+        for config in spans.values().chain(of_area(&database).values()) {
+            assert_eq!(config.local_reads, local_reads);
+            assert_eq!(config.placed.iter().map(|share| share.replicas).collect::<Vec<_>>(), [1, 1, 1], "a replica in each region");
+        }
+    }
+}
+
+#[test]
 fn who_says_nothing_pays_nothing() {
     assert_eq!(wished(&table(None), &database(None)), Vec::<String>::new());
 }

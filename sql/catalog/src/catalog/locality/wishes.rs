@@ -17,6 +17,7 @@ use std::collections::BTreeMap;
 use meridian_storage::key::prefix_end;
 use meridian_txn::api::span_config::SpanConfig;
 
+use super::local_reads::LocalReads;
 use super::regional_sequence::{CLAIM_INDEX, KeyOwners};
 use super::{Regions, TableLocality, Zone};
 use crate::catalog::colocation::area;
@@ -49,7 +50,7 @@ pub(super) fn of_table_with(
         return Wishes::new();
     }
     let prefix = table_prefix(table.storage_id);
-    let mut stretches = Stretches::over(&prefix);
+    let mut stretches = Stretches::over(&prefix, database.local_reads);
     let lay = |stretches: &mut Stretches, zone: &Option<Box<Zone>>| {
         if let Some(zone) = zone {
             stretches.lay(&prefix, zone);
@@ -103,7 +104,7 @@ pub(super) fn of_table_with(
 /// What is wished for the buckets of a database's co-located tables. They have no zones of their own.
 pub(crate) fn of_area(database: &DatabaseDescriptor) -> Wishes {
     let prefix = area(database.id);
-    let mut stretches = Stretches::over(&prefix);
+    let mut stretches = Stretches::over(&prefix, database.local_reads);
     if let Some(regions) = &database.regions {
         stretches.lay(&prefix, &Zone::at_home(regions, &regions.primary, false));
     }
@@ -141,8 +142,10 @@ struct Stretches {
 }
 
 impl Stretches {
-    fn over(prefix: &[u8]) -> Self {
-        Stretches { begin: BTreeMap::from([(prefix.to_vec(), SpanConfig::default())]), end: prefix_end(prefix).to_vec() }
+    /// No zone changes `local_reads`.
+    fn over(prefix: &[u8], local_reads: LocalReads) -> Self {
+        let whole = SpanConfig { local_reads, ..SpanConfig::default() };
+        Stretches { begin: BTreeMap::from([(prefix.to_vec(), whole)]), end: prefix_end(prefix).to_vec() }
     }
 
     /// Makes a stretch begin here.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::not_of_database;
 use crate::catalog::descriptor::*;
+use crate::catalog::locality::local_reads::{self, LocalReads};
 use crate::catalog::locality::{REGION_TYPE, Region, Regions, Survival, TableLocality, list, without_regions};
 use crate::catalog::store::Descriptor;
 use crate::catalog::types::{TypeDescriptor, TypeKind};
@@ -54,6 +55,7 @@ impl DdlRun<'_> {
                 self.changes.put(Descriptor::Database(database));
                 self.region_type(name).await.map(|_| ())
             }
+            (RegionChange::LocalReads(mode), regions) => self.set_local_reads(DatabaseDescriptor { regions, ..database }, mode.as_deref()),
             (_, None) => Err(without_regions()),
             (RegionChange::Add { if_not_exists, region }, Some(regions)) => {
                 self.add_region(database, regions, region, *if_not_exists).await
@@ -66,7 +68,7 @@ impl DdlRun<'_> {
                     RegionChange::Primary(region) => regions.primary.clone_from(region),
                     RegionChange::Survive { region } => regions.survives = if *region { Survival::Region } else { Survival::Zone },
                     RegionChange::Placement { restricted } => regions.restricted = *restricted,
-                    RegionChange::Add { .. } | RegionChange::Drop { .. } | RegionChange::Forget(_) => {}
+                    RegionChange::Add { .. } | RegionChange::Drop { .. } | RegionChange::Forget(_) | RegionChange::LocalReads(_) => {}
                 }
                 must_be_possible(&regions)?;
                 database.regions = Some(regions);
@@ -74,6 +76,19 @@ impl DdlRun<'_> {
                 Ok(())
             }
         }
+    }
+
+    /// `mode`: as the statement names it; `None`: the default.
+    fn set_local_reads(&mut self, database: DatabaseDescriptor, mode: Option<&str>) -> Result<()> {
+        let local_reads = mode.map(local_reads::parse).transpose()?.unwrap_or_default();
+        if local_reads == database.local_reads {
+            return Ok(());
+        }
+        if database.regions.is_none() {
+            return Err(without_regions());
+        }
+        self.changes.put(Descriptor::Database(DatabaseDescriptor { local_reads, ..database }));
+        Ok(())
     }
 
     /// `42704` for a region where no node stands.
@@ -279,6 +294,7 @@ impl DdlRun<'_> {
         self.divide_anew(database.id, &regions)?;
         if regions.all.is_empty() {
             self.changes.drop_type(regions.ty);
+            database.local_reads = LocalReads::Off;
         } else {
             let mut labels = self.region_labels(regions.ty);
             labels.retain(|label| *label.name != *region);

@@ -1,7 +1,7 @@
 //! Regions of databases, localities of tables, zones. What becomes of them: `catalog::locality`.
 //!
 //! ```text
-//!   database   ALTER DATABASE … REGION, SURVIVE, PLACEMENT
+//!   database   ALTER DATABASE … REGION, SURVIVE, PLACEMENT, SET local_reads
 //!   table      LOCALITY
 //!   region_key the parameters of REGIONAL BY ROW tables
 //!   zone       CONFIGURE ZONE

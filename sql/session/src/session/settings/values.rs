@@ -1,11 +1,13 @@
 //! Checks the values of settings, and converts them to the form that `SHOW` prints.
 
 use super::{Kind, Setting, state};
+use crate::catalog::locality::local_reads;
 use crate::encoding::Encoding;
 use crate::error::{Result, SqlError, SqlState};
 
 pub(super) fn read_only(def: &Setting) -> SqlError {
-    SqlError::new(SqlState::CANT_CHANGE_RUNTIME_PARAM, format!("parameter \"{}\" cannot be changed", def.name))
+    let error = SqlError::new(SqlState::CANT_CHANGE_RUNTIME_PARAM, format!("parameter \"{}\" cannot be changed", def.name));
+    if def.name == local_reads::SETTING { error.hint("It belongs to a database: use ALTER DATABASE … SET local_reads.") } else { error }
 }
 
 pub(super) fn invalid(def: &Setting, value: &str) -> SqlError {

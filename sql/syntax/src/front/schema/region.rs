@@ -5,7 +5,7 @@ use sqlparser::tokenizer::Token;
 
 use crate::error::{Result, SqlError};
 use crate::front::settings::setting_name;
-use crate::front::statement::{Ddl, Statement};
+use crate::front::statement::{Ddl, RightsStatement, SettingOf, SettingValue, Statement};
 use crate::front::tokens::Reader;
 
 /// What is said about where data lives.
@@ -58,6 +58,8 @@ pub enum RegionChange {
         /// RESTRICTED.
         restricted: bool,
     },
+    /// `SET local_reads`; `None`: `RESET`.
+    LocalReads(Option<String>),
 }
 
 /// `LOCALITY`
@@ -219,6 +221,21 @@ pub(super) fn of_database(r: &mut Reader<'_>, name: &str) -> Result<Option<Ddl>>
     Ok(Some(statement(RegionStatement::Database { name: name.to_owned(), change })))
 }
 
+/// `local_reads` is written like a stored setting of a database, and changes its placement instead. Other statements pass unchanged.
+pub(super) fn local_reads_or_setting(setting: Ddl) -> Ddl {
+    let Ddl::Rights(stored) = &setting else { return setting };
+    let RightsStatement::Setting { of: SettingOf::Database(database), name: Some(name), value } = &**stored else { return setting };
+    if !name.eq_ignore_ascii_case("local_reads") {
+        return setting;
+    }
+    let mode = match value {
+        Some(SettingValue::Text(mode)) => Some(mode.clone()),
+        Some(_) => return setting,
+        None => None,
+    };
+    statement(RegionStatement::Database { name: database.clone(), change: RegionChange::LocalReads(mode) })
+}
+
 fn statement(statement: RegionStatement) -> Ddl {
     Ddl::Regions(Box::new(statement))
 }
@@ -378,6 +395,9 @@ mod tests {
         assert_eq!(changed("ALTER DATABASE shop DROP REGION eu"), RegionChange::Drop { if_exists: false, region: "eu".into() });
         assert_eq!(changed("ALTER DATABASE shop SURVIVE REGION FAILURE"), RegionChange::Survive { region: true });
         assert_eq!(changed("ALTER DATABASE shop PLACEMENT RESTRICTED"), RegionChange::Placement { restricted: true });
+        assert_eq!(changed("ALTER DATABASE shop SET local_reads = on"), RegionChange::LocalReads(Some("on".into())));
+        assert_eq!(changed("ALTER DATABASE shop SET LOCAL_READS TO 'auto'"), RegionChange::LocalReads(Some("auto".into())));
+        assert_eq!(changed("ALTER DATABASE shop RESET local_reads"), RegionChange::LocalReads(None));
         let Ddl::CreateDatabase { options, .. } = ddl(
             "CREATE DATABASE shop OWNER me PRIMARY REGION \"us-east\" REGIONS = \"us-east\", eu SURVIVE ZONE FAILURE PLACEMENT DEFAULT",
         ) else {

@@ -85,7 +85,7 @@ pub(super) fn alter_database(r: &mut Reader<'_>) -> Result<Ddl> {
         return Ok(regions);
     }
     if let Some(setting) = stored_setting(r, SettingOf::Database(name.clone()))? {
-        return Ok(setting);
+        return Ok(region::local_reads_or_setting(setting));
     }
     if let Some(limit) = database_limit(r, &name)? {
         return Ok(limit);
