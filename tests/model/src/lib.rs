@@ -22,15 +22,17 @@
 //! Beside it, and smaller: [`merge`], two ranges that become one; [`gateway_lease`], table locks and the cached catalog; [`spill`], a large transaction;
 //! [`row_handover`], a contended row; [`absent_keys`], a unique check in another region; [`closed_record`], recovery beside a large
 //! transaction; [`stream_positions`], the order of a change stream that writers record; [`ingest`], the cleanup of a load; [`page_writes`],
-//! rows that are written without locks.
+//! rows that are written without locks; [`closed_feed`], timestamps that are closed outside the log; [`region_lag`], a region that reads in the past.
 
 pub mod absent_keys;
+pub mod closed_feed;
 pub mod closed_record;
 pub mod gateway_lease;
 pub mod ingest;
 pub mod invariants;
 pub mod merge;
 pub mod page_writes;
+pub mod region_lag;
 pub mod row_handover;
 pub mod scenario;
 pub mod spill;
