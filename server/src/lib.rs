@@ -25,7 +25,7 @@
 //!   cluster    a multi-region cluster of processes on this machine
 //!   shell      `meridian sql`
 //!   check      `meridian check`: indexes and constraints against their tables
-//!   regions    `meridian regions plan`: localities from foreign keys
+//!   regions    `meridian regions plan`: local reads, and localities from foreign keys
 //!   backup     `meridian backup` and `meridian restore`, and what the node does for them
 //!   import     `meridian import`: files of all kinds into tables
 //!   reference  pages made from the flags and settings

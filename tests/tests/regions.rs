@@ -37,9 +37,13 @@ fn django(regions: &Regions, node: usize, arguments: &[&str]) -> Result<String> 
     output_of(Command::new(python).arg("-B").args(arguments).envs(variables).current_dir(root().join("tests/regions")))
 }
 
+fn plan(url: &str, arguments: &[&str]) -> Result<String> {
+    output_of(Command::new(binary()).args(["regions", "plan", "--url", url]).args(arguments))
+}
+
 /// The tables that the command alters.
 fn place(url: &str) -> Result<Vec<String>> {
-    let script = output_of(Command::new(binary()).args(["regions", "plan", "--root", "shop_tenant", "--apply", "--url", url]))?;
+    let script = plan(url, &["--root", "shop_tenant", "--apply"])?;
     let mut tables: Vec<String> =
         script.lines().filter_map(|line| Some(line.strip_prefix("ALTER TABLE ")?.split(' ').next()?.into())).collect();
     tables.dedup();
@@ -65,7 +69,7 @@ fn a_django_shop_takes_the_trips_that_the_manual_says() -> Result<()> {
     let (url, manual) = (regions.url(1, "shop"), std::fs::read_to_string(root().join("docs/sql/regions.md"))?);
     django(&regions, 2, &["-m", "django", "migrate", "shop"])?;
     psql(&url, &["INSERT INTO shop_product (price) VALUES (10), (20)"])?;
-    ensure!(place(&url)?.len() == 13);
+    ensure!(place(&url)?.len() == 10);
     django(&regions, 2, &["-m", "django", "migrate"])?;
     ensure!(place(&url)? == ["django_session"]);
     wait_until("each region leads its rows", LIMIT, || are_leases_at_home(&url).unwrap_or(false))?;
@@ -85,6 +89,45 @@ fn a_django_shop_takes_the_trips_that_the_manual_says() -> Result<()> {
         let trips = django(&regions, node, &["customer.py", &format!("{region}-published")])?;
         ensure!(trips.lines().filter(|row| manual.contains(row)).count() == 4, "with all tables published, in {region}:\n{trips}");
     }
+    output_of(Command::new(binary()).args(["check", "--database", "shop", "--url", &url])).map(drop)
+}
+
+const TENANTS: &str = "\
+    CREATE TABLE shop_tenant (id serial PRIMARY KEY); CREATE TABLE product (id serial PRIMARY KEY); CREATE TABLE job (id serial PRIMARY KEY);
+    CREATE TABLE sale (id serial PRIMARY KEY, tenant_id int NOT NULL REFERENCES shop_tenant, product_id int NOT NULL REFERENCES product);
+    CREATE TABLE ticket (id serial PRIMARY KEY, tenant_id int NOT NULL REFERENCES shop_tenant, state text);
+    INSERT INTO shop_tenant DEFAULT VALUES; INSERT INTO product DEFAULT VALUES; INSERT INTO sale VALUES (DEFAULT, 1, 1)";
+
+#[test]
+fn a_plan_continues_after_a_failure_and_undo_removes_it() -> Result<()> {
+    let scratch = Scratch::new("regions-plan")?;
+    let regions = start(&scratch, 960)?;
+    let url = regions.url(1, "shop");
+    let definitions = "SELECT relname, reloptions, (SELECT count(*) FROM pg_attribute WHERE attrelid = c.oid AND attname = 'crdb_region') \
+                       FROM pg_class c WHERE relnamespace = 'public'::regnamespace ORDER BY 1";
+    let placement = || psql(&url, &["SET dump_localities = on", "SHOW local_reads", definitions]);
+    psql(&url, &[TENANTS])?;
+    psql(&url, &["SELECT id FROM ticket WHERE state = 'open'"; 30])?;
+    let (before, script) = (placement()?, plan(&url, &["--root", "shop_tenant"])?);
+    ensure!(script.contains("ticket: its 30 accesses would take 30 trips instead of 0") && placement()? == before, "{script}");
+
+    // An orphan fails the second statement of its table's step.
+    psql(&url, &["SET session_replication_role = replica", "INSERT INTO sale VALUES (DEFAULT, 7, 1)"])?;
+    ensure!(place(&url).is_err_and(|error| error.to_string().contains("Run the command again")));
+    ensure!(placement()?.lines().any(|line| line == "sale||0"), "{}", placement()?);
+    psql(&url, &["DELETE FROM sale WHERE tenant_id = 7"])?;
+    ensure!(place(&url)? == ["sale", "product"] && place(&url)?.is_empty());
+    ensure!(placement()?.starts_with("auto"));
+
+    psql(
+        &regions.url(2, "shop"),
+        &["WITH new AS (INSERT INTO shop_tenant DEFAULT VALUES RETURNING id) INSERT INTO ticket (tenant_id) TABLE new"],
+    )?;
+    plan(&url, &["--undo", "--apply"])?;
+    ensure!(placement()? == before, "{}", placement()?);
+    ensure!(psql(&url, &["INSERT INTO shop_tenant DEFAULT VALUES", "SELECT count(*) FROM shop_tenant"])? == "3");
+    psql(&url, &["ALTER DATABASE shop SET local_reads = on"])?;
+    ensure!(place(&url)? == ["shop_tenant", "sale", "product"] && placement()?.starts_with("on"));
     output_of(Command::new(binary()).args(["check", "--database", "shop", "--url", &url])).map(drop)
 }
 

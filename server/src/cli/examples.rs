@@ -61,10 +61,12 @@ Examples:
 
 pub(super) const REGIONS: &str = "\
 Examples:
-  # Show how the tables would be placed
+  # Let every region read locally
+  meridian regions plan --url postgresql://root@localhost:26257/shop --apply
+  # Show which tables would be placed with their tenant
   meridian regions plan --url postgresql://root@localhost:26257/shop --root tenant
-  # Place them
-  meridian regions plan --url postgresql://root@localhost:26257/shop --root tenant --apply";
+  # Return all tables to the primary region
+  meridian regions plan --url postgresql://root@localhost:26257/shop --undo --apply";
 
 pub(super) const CHANGES: &str = "\
 Examples:

@@ -19,7 +19,8 @@ use crate::types::DataType;
 /// The setting that makes the system catalogs show these parameters and the hidden column.
 pub const DUMP_SETTING: &str = "dump_localities";
 
-const KIND: &str = "locality";
+/// The parameter that names the kind of locality. `RESET` of it removes the locality.
+pub const KIND: &str = "locality";
 const REGION: &str = "locality_region";
 const COLUMN: &str = "locality_column";
 const HIDDEN: &str = "hidden_column";

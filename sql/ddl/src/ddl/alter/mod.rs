@@ -269,9 +269,12 @@ impl DdlRun<'_> {
                 self.move_relation(id, schema, to.clone())
             }
             AlterAction::SetSchema(schema) => self.set_schema(id, schema),
-            AlterAction::SetLocality(clause) => self.set_locality(id, clause).await,
+            AlterAction::SetLocality(clause) => self.set_locality(id, Some(clause)).await,
             AlterAction::OwnerTo(owner) => self.set_relation_owner(id, owner),
             AlterAction::SetParameters(with) => self.set_parameters(id, with).await,
+            AlterAction::ResetParameters(names) if names.iter().any(|name| name == crate::catalog::locality::parameters::KIND) => {
+                Box::pin(self.reset_locality(id, names)).await
+            }
             AlterAction::ResetParameters(names) => {
                 let mut relation = self.current(id)?;
                 let ends_ttl = names.iter().any(|name| name == row_ttl::ENABLED);

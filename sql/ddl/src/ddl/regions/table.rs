@@ -76,12 +76,26 @@ impl DdlRun<'_> {
         Ok(true)
     }
 
+    /// ALTER TABLE … RESET (locality): the table is placed like one that never had a locality. `names`: all parameters of the action.
+    pub(in crate::ddl) async fn reset_locality(&mut self, id: Oid, names: &[String]) -> Result<()> {
+        if names.len() > 1 {
+            return Err(SqlError::unsupported("RESET of locality together with other parameters"));
+        }
+        if self.current(id)?.locality.is_none() { Ok(()) } else { self.set_locality(id, None).await }
+    }
+
     /// ALTER TABLE … SET LOCALITY. Rows stay where they are stored, unless they begin or cease to name their region.
-    pub(in crate::ddl) async fn set_locality(&mut self, id: Oid, clause: &LocalityClause) -> Result<()> {
+    pub(in crate::ddl) async fn set_locality(&mut self, id: Oid, clause: Option<&LocalityClause>) -> Result<()> {
         let old = self.current(id)?;
         let mut new = old.clone();
         let before = old.by_row().map(|by_row| by_row.column);
-        let divided = self.locate(&mut new, clause).await?;
+        let divided = match clause {
+            Some(clause) => self.locate(&mut new, clause).await?,
+            None => {
+                new.locality = None;
+                false
+            }
+        };
         if before.is_some() && new.by_row().map(|by_row| by_row.column) == before {
             return Ok(());
         }
