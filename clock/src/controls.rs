@@ -72,6 +72,10 @@ pub enum Control {
     CounterRow,
     /// A1: what a committed entry has closed binds every later leaseholder. Off: only its own low-water mark does.
     ClosedStays,
+    /// A4: a range is in the feed of closed timestamps only while no write is in flight. Off: it rejoins when any write ends.
+    FeedAfterWrites,
+    /// A5: the feed closes timestamps only within the lease. Off: as far as the lead asks.
+    FeedWithinLease,
     /// M2: every replica has all of a range on its disk before the range to the left takes it in. Off: a majority has.
     MergeTogether,
     /// Followers replace a leader whose disk is stalled or much slower than theirs. Off: it keeps its leases.
@@ -216,6 +220,22 @@ pub enum Control {
     IndexCompanions,
     /// A transaction with several confinements commits by its record alone, at a public key. Off: it stages, at a written key.
     DetachedAnchors,
+    /// RL1: a lagged snapshot includes the newest change of the catalog. Off: it follows the clock and the lag alone.
+    CatalogFloor,
+    /// RL2: an answer waits until the snapshots of its region include what it depends on. Off: it waits for the clock alone.
+    RegionReply,
+    /// RL3: that wait takes the lag from a catalog that is at least as new as the answer. Off: from the transaction's catalog.
+    CurrentLag,
+    /// RL4: table locks and advisory locks raise the session's lagged snapshots. Off: they keep lagging.
+    LockFloor,
+    /// RL5: a notification waits until the snapshots of its listener's region include its commit. Off: it is sent at once.
+    NotificationLag,
+    /// S6: the counters of a regional sequence follow each other. Off: each counts alone.
+    CounterFollowing,
+    /// S7: a counter refuses a raise that was read before the counter was set. Off: it accepts every raise.
+    StaleRaises,
+    /// A lookup in several regions returns early only with all its rows. Off: the first answer ends it.
+    CompleteLookups,
 }
 
 impl Control {

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -9,11 +10,12 @@ use futures::future::BoxFuture;
 use meridian_clock::Timestamp;
 use meridian_storage::{Batch, Engine, Key, Span, StorageError};
 use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
 use tokio::sync::Notify;
 
 use crate::load_pattern::{LoadPattern, Touched};
 pub use crate::locality::Locality;
-use crate::span_config::Wishes;
+use crate::span_config::{Closing, Wishes};
 pub use crate::store_usage::StoreUsage;
 
 macro_rules! id {
@@ -215,10 +217,18 @@ pub trait RangeReplica: Send + Sync + fmt::Debug {
     fn leave_idle(&self) -> Timestamp {
         Timestamp::ZERO
     }
-    /// Whether timestamps are to be closed ahead of the present here, so that every replica answers strict reads by itself and writers wait instead
-    /// ([`crate::span_config::SpanConfig::closed_ahead`]). Only the leaseholder acts on it, and it may change at any time.
-    fn closes_ahead(&self) -> bool {
-        false
+    /// No write is being evaluated or waits to be applied: the closed timestamp may advance by itself until [`RangeReplica::leave_idle`] (A4). The
+    /// caller holds the lock that evaluation takes before it chooses a timestamp. Does not block.
+    fn enter_idle(&self) {}
+    /// How the range is to close timestamps. Only the leaseholder acts on it, and it may change at any time.
+    fn closing(&self) -> Closing {
+        Closing::Behind
+    }
+    /// For [`Closing::OnDemand`]: whether other nodes read the range.
+    fn set_has_readers(&self, _has_readers: bool) {}
+    /// The lead that each live replica of another node needs to read the present. `None`: nodes do not measure their distances yet.
+    fn leads(&self) -> Option<SmallVec<[(NodeId, Duration); 4]>> {
+        None
     }
     /// The range was asked something on behalf of a client of `gateway`: its lease follows its load (`placement`). Cheap. Answers whether to say for which keys, too
     /// ([`RangeReplica::asked_for`]): of a busy range that is noted now and then.
@@ -276,6 +286,8 @@ pub trait RangeHost: Send + Sync + fmt::Debug {
     /// Grows before the state of a replica is removed from the disk of this node. Who read there, was entitled to it, and finds the same number before
     /// and after has missed nothing.
     fn removals(&self) -> u64;
+    /// Sets the longest lead of ranges that close timestamps ahead, once.
+    fn limit_lead(&self, _lead_max: Duration) {}
     /// Whether `node`, which has a range in common with this one, has just fallen silent, with every promise to it lapsed: others are about to
     /// lead its ranges, and waiting for its answers is in vain.
     fn is_lost(&self, _node: NodeId) -> bool {
@@ -379,10 +391,8 @@ pub trait RangeEvents: Send + Sync {
     /// `left` has taken in the range to its right, whose keys are `span`, with all rows. Called on the leaseholder and on followers. Whatever was read or closed there lies below the
     /// present; whatever was evaluated before applies no more.
     fn range_merged(&self, _left: &Arc<dyn RangeReplica>, _span: &Span) {}
-    /// The range has nothing to do and everything in its log is applied. If nothing is being evaluated either, `enter` is to be called, under the
-    /// lock that evaluation takes before it chooses a timestamp: from then on the closed timestamp of the range advances by itself, until
-    /// [`RangeReplica::leave_idle`] is called under that lock. Doing nothing is always right.
-    fn idle(&self, _range: RangeId, _enter: &mut dyn FnMut()) {}
+    /// The range may be without writes. If so, [`RangeReplica::enter_idle`] is to be called. Doing nothing is always right.
+    fn idle(&self, _replica: &dyn RangeReplica) {}
     /// The replica has left this node.
     fn replica_removed(&self, range: RangeId);
 }

@@ -9,7 +9,7 @@
 //!   transport      the transport seam: ordered messages and calls between nodes, real (tonic) and simulated
 //!   store          one node's replicas: workers that own their RawNodes outright, log writer, apply
 //!   liveness       promises between nodes (L1–L3)
-//!   closed         closed timestamps of quiet ranges, told by node
+//!   closed         closed timestamps, sent by node outside the log; the lead of ranges that close ahead
 //!   addressing     where a range is, itself data in ranges
 //!   consistency    checksums of replicas compared
 //!   node_status    health, load and duty of a node

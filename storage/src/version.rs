@@ -61,6 +61,8 @@ impl Version {
     pub const UNLIMITED_SLOT_AGE: Version = Version(11);
     /// The first in which an index that calls a user's routine has a companion.
     pub const INDEX_COMPANIONS: Version = Version(11);
+    /// The first in which nodes measure their distances and close timestamps ahead outside the log, and databases have `local_reads`.
+    pub const LOCAL_READS: Version = Version(11);
     /// The newest that this release reads and writes.
     pub const NEWEST: Version = Version::EXACT_BULK_LOCKS;
 

@@ -37,8 +37,7 @@ pub struct Config {
     pub column_block_rows: usize,
     /// Writes of one request from which on their leaseholder looks at locks, latches and intents of all of them together.
     pub many_writes: usize,
-    /// How far ahead of the present timestamps are closed where that is wished. An entry must be committed and applied by the farthest replica, and the next one too, before
-    /// it has run out: over three continents that takes 0.4 s.
+    /// How far ahead of the present timestamps are closed at most, beyond the errors of the clocks. Regions that need more read at the leaseholder.
     pub closed_lead: Duration,
     /// A row that has not changed for so long is worked with as a replica nearby has it, where it would have to be fetched from another region and the commit looks at it anyway.
     pub settled_after: Duration,

@@ -1,5 +1,6 @@
 //! The key-value store as one gateway sees it: transactions, and the operations outside of them.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -21,7 +22,7 @@ use crate::coordinator::notifications::{self, Listener, Publication};
 use crate::coordinator::object_locks::{LockStack, ObjectLocks};
 use crate::coordinator::{Gateway, SessionLocks, Txn, counters, fill, object_locks};
 use crate::request::{Request, Response};
-use crate::router::unexpected;
+use crate::router::{SpanReads, unexpected};
 
 /// How long the news of a closed timestamp may take to a far replica.
 const FOLLOWER_READ_SLACK: Duration = Duration::from_secs(1);
@@ -394,6 +395,21 @@ impl Kv {
     /// The ranges that have a replica in this node's region, each with the latest timestamp at which it can be read there, oldest first.
     pub fn readable_in_region(&self) -> BoxFuture<'_, Arc<[(Span, Timestamp)]>> {
         Box::pin(self.gateway.router.readable_in_region())
+    }
+
+    /// The spans of `GLOBAL` tables and of databases with `local_reads`, ascending, as the nodes that answer know them.
+    pub fn local_reads(&self) -> BoxFuture<'_, Vec<SpanReads>> {
+        Box::pin(self.gateway.router.local_reads())
+    }
+
+    /// For each region that leads `regional` ranges, and each other region with live replicas of them: the lag with which reads there need not wait.
+    pub fn measured_lags(&self) -> BoxFuture<'_, BTreeMap<(String, String), Duration>> {
+        Box::pin(self.gateway.router.measured_lags())
+    }
+
+    /// The longest lead, and the longest lag.
+    pub fn lead_max(&self) -> Duration {
+        self.gateway.config.closed_lead
     }
 
     /// If this node reaches no other region, and the range of `key` has no quorum without them: a sentence that names the missing nodes.

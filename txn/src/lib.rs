@@ -11,6 +11,8 @@
 //!   request        what coordinators and leaseholders say to each other
 //!   leaseholder    latches, lock table, timestamp cache, evaluation, one proposal (T2)
 //!   broadcast      requests to all nodes: hot ranges, a reload of span configurations
+//!   read_counts    what closing timestamps ahead saves and costs for each span
+//!   auto_reads     `local_reads = auto`: chooses the spans that close ahead
 //!   borders        where ranges begin because somebody asked for it
 //!   residency      ranges for tables whose rows may not be everywhere
 //!   protect        open transactions keep what they read: protected timestamps, the horizon of collection
@@ -23,6 +25,7 @@
 
 pub mod api;
 mod attempt;
+mod auto_reads;
 mod borders;
 mod broadcast;
 mod config;
@@ -39,6 +42,7 @@ mod leaseholder;
 mod node;
 pub mod offline;
 mod protect;
+mod read_counts;
 mod record;
 mod request;
 mod residency;
@@ -55,6 +59,8 @@ pub use coordinator::{SessionLocks, StatementState, Txn};
 pub use kv::Kv;
 pub use leaseholder::{Leaseholders, RowCacheUsage};
 pub use node::Foundation;
+pub use read_counts::ReadCounts;
 pub use record::staged_at;
 pub use residency::prepare;
+pub use router::SpanReads;
 pub use system::System;

@@ -94,7 +94,8 @@ impl Kv {
         let (versions, pieces) =
             (leaseholders.clone().collect_garbage(period, protection.clone(), system.clone()), leaseholders.clone().expire_pieces());
         let storage = node.gateway.clone().clean_abandoned_storage(system.clone());
-        on.tasks.spawn(async move { _ = futures::future::join3(versions, pieces, storage).await });
+        let choices = crate::auto_reads::run(node.clone());
+        on.tasks.spawn(async move { _ = futures::future::join4(versions, pieces, storage, choices).await });
         on.tasks.spawn(protection.keep(id, system, clock));
         node
     }

@@ -661,6 +661,14 @@ pub(crate) enum Envelope {
     PollCommits { after: Timestamp, until: Timestamp },
     /// `Batch` with [`Header::is_query`]. From cluster version 11.
     QueryBatch(Batch),
+    /// The lead of a range that this node leads. Answered with `Option<Lead>`. This and the following: from cluster version 11.
+    Lead(RangeId),
+    /// The ranges that close ahead there. Answered with `Vec<(Span, Duration)>`.
+    Leads,
+    /// How far each follower is behind the ranges that close at the present there. Answered with `BTreeMap<NodeId, Duration>`.
+    Lags,
+    /// The node's totals, or what it has counted since the last such question. Answered with `Vec<(Key, ReadCounts)>`.
+    ReadCounts { are_recent: bool },
 }
 
 /// The outcome of [`Envelope::DelegatedCommit`].

@@ -23,7 +23,7 @@ use meridian_replication::api::{
     RangeEvents, RangeHost, RangeId, RangeReplica, ReplicaDescriptor, ReplicaId, ReplicaRole, Term,
 };
 use meridian_replication::placement::Wishes;
-use meridian_replication::span_config::{Constraint, Share, SpanConfig, span_config_key};
+use meridian_replication::span_config::{Closing, Constraint, Share, SpanConfig, span_config_key};
 use meridian_replication::transport::{BODY_BYTES_MAX, Handler, Service, TrafficClass, Transport, TransportError};
 use meridian_storage::{Engine, Key, Span};
 use parking_lot::{Mutex, RwLock};
@@ -410,10 +410,10 @@ impl RangeReplica for Replica {
         Timestamp::from_raw(self.shared.closed.load(Ordering::SeqCst))
     }
 
-    fn closes_ahead(&self) -> bool {
-        let Some(cluster) = self.cluster.upgrade() else { return false };
+    fn closing(&self) -> Closing {
+        let Some(cluster) = self.cluster.upgrade() else { return Closing::Behind };
         let within = cluster.ahead.read().iter().any(|span| span.covers(&self.shared.descriptor.read().span));
-        within && cluster.apply_delay.read().is_none()
+        if within && cluster.apply_delay.read().is_none() { Closing::OnDemand } else { Closing::Behind }
     }
 
     fn propose(&self, lease: &Lease, command: Command) -> BoxFuture<'static, Result<Applied, ProposeError>> {

@@ -44,7 +44,7 @@ use crate::api::{AdminError, NodeId, RangeAdmin, RangeDescriptor, RangeId, Syste
 use crate::load_pattern::{LoadPattern, SPLIT_REQUESTS};
 use crate::registry::{Duty, Health, NodeLoad, Registry};
 use crate::span_config::borders::border_rows;
-use crate::span_config::{Wishes, is_system_key, span_config_rows};
+use crate::span_config::{Wishes, chosen_rows, is_system_key, span_config_rows};
 
 /// How long a pass waits for one step before it starts the next.
 const STEP_WAIT: Duration = Duration::from_secs(1);
@@ -241,9 +241,13 @@ impl ReplicateQueue {
         let kv = self.registry.kv().ok().filter(|_| self.registry.version().allows(Version::NEGOTIATED));
         // Before that version nobody can have written any.
         let Some(kv) = kv else { return Some(Wishes::default()) };
-        let read = async { Ok::<_, SystemError>((kv.scan(span_config_rows()).await?, kv.scan(border_rows(&Span::all())).await?)) };
+        let read = async {
+            let wishes = Wishes::of_rows(&kv.scan(span_config_rows()).await?).with_borders(&kv.scan(border_rows(&Span::all())).await?);
+            let chosen = if wishes.has_local_reads() { kv.scan(chosen_rows()).await? } else { Vec::new() };
+            Ok::<_, SystemError>(wishes.with_chosen(&chosen))
+        };
         match read.await {
-            Ok((rows, borders)) => Some(Wishes::of_rows(&rows).with_borders(&borders)),
+            Ok(wishes) => Some(wishes),
             Err(error) => {
                 tracing::debug!(%error, "what tables want of their ranges is looked up later");
                 None

@@ -13,15 +13,17 @@
 
 pub mod borders;
 mod effective;
+mod local_reads;
 mod wishes;
 
 use std::fmt;
 
 use bytes::Bytes;
 use meridian_storage::key::{CLUSTER_PREFIX, TABLE_PREFIX};
-use meridian_storage::{Key, Span, grown};
+use meridian_storage::{Key, Span, Version, grown};
 use serde::{Deserialize, Serialize};
 
+pub use self::local_reads::{Closing, LocalReads, chosen_key, chosen_rows};
 pub use self::wishes::Wishes;
 use crate::locality::Locality;
 
@@ -96,25 +98,39 @@ pub struct SpanConfig {
     pub voters_placed: Vec<Share>,
     /// Where the lease is, the best first: it goes to the first of these that a live voter meets.
     pub leases: Vec<Vec<Constraint>>,
-    /// Whether timestamps are closed ahead of the present, so that every replica answers strict reads by itself, and writers wait instead.
+    /// Whether timestamps are closed ahead of the present while other nodes read (`GLOBAL`, `global_reads`). Such a span has no home: its
+    /// readers send no fragments or calls to its leaseholder.
     pub closed_ahead: bool,
     /// Size in MiB at which a range is split.
     pub range_mib: u32,
     /// Seconds that old versions are to be kept. Stored for those who set it; nothing follows this number. `--gc-ttl` is one time for all tables, since reads
     /// in the past, protections and the collectors of all nodes rest on it without asking each other.
     pub versions_kept: u32,
+    /// The setting of the span's database. It is stored behind the other fields.
+    #[serde(skip)]
+    pub local_reads: LocalReads,
+    /// Whether [`LocalReads::Auto`] has chosen to close timestamps ahead here. That is stored in a row of its own ([`chosen_key`]).
+    #[serde(skip)]
+    pub is_chosen: bool,
 }
+
+/// The number of `local_reads` behind a stored [`SpanConfig`].
+const LOCAL_READS_FIELD: u32 = 1;
 
 impl SpanConfig {
     /// As it stands in its row.
     pub fn to_stored(&self) -> Bytes {
         // Plain data into memory: postcard fails only on sequences of unknown length.
-        postcard::to_stdvec(self).unwrap_or_default().into()
+        let Ok(mut writer) = grown::Writer::new(self, Version::NEWEST) else { return Bytes::new() };
+        // SQL refuses the setting below that version.
+        _ = writer.field(Version::LOCAL_READS, LOCAL_READS_FIELD, &self.local_reads);
+        writer.finish().into()
     }
 
     /// Reads a row. `Err` says what is wrong with the bytes.
     pub fn from_stored(bytes: &[u8]) -> Result<Self, String> {
-        grown::read(bytes).map(|(config, _)| config).map_err(|error| error.to_string())
+        let (config, mut fields) = grown::read(bytes).map_err(|error| error.to_string())?;
+        Ok(SpanConfig { local_reads: fields.take(LOCAL_READS_FIELD).map_err(|error| error.to_string())?, ..config })
     }
 
     /// Fills in what this leaves open from the `default` zone. The two counts come together, and so do the three kinds of places.
@@ -144,8 +160,21 @@ impl SpanConfig {
 
     /// Whether `other` wants the same of its ranges, so that no border is needed between the two.
     pub(crate) fn wants_as(&self, other: &SpanConfig) -> bool {
-        let SpanConfig { end: _, voters, replicas, placed, voters_placed, leases, closed_ahead, range_mib, versions_kept } = self;
+        let SpanConfig {
+            end: _,
+            voters,
+            replicas,
+            placed,
+            voters_placed,
+            leases,
+            closed_ahead,
+            range_mib,
+            versions_kept,
+            local_reads,
+            is_chosen,
+        } = self;
         (*voters, *replicas, *closed_ahead) == (other.voters, other.replicas, other.closed_ahead)
+            && (*local_reads, *is_chosen) == (other.local_reads, other.is_chosen)
             && (*range_mib, *versions_kept) == (other.range_mib, other.versions_kept)
             && (placed, voters_placed, leases) == (&other.placed, &other.voters_placed, &other.leases)
     }

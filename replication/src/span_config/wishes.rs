@@ -10,7 +10,7 @@ use bytes::Bytes;
 use meridian_storage::{Key, Span};
 
 use super::borders::border_of;
-use super::{SpanConfig, span_config_rows};
+use super::{LocalReads, SpanConfig, chosen_rows, span_config_rows};
 
 /// All wishes. Spans do not overlap.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -20,6 +20,8 @@ pub struct Wishes {
     pub(super) none: SpanConfig,
     /// Borders that somebody has asked for.
     borders: BTreeSet<Key>,
+    /// Whether any span has a `local_reads` other than `off`.
+    has_local_reads: bool,
 }
 
 impl Wishes {
@@ -35,7 +37,33 @@ impl Wishes {
                 Err(error) => tracing::warn!(?key, error, "the placement wishes of a table cannot be read"),
             }
         }
+        wishes.has_local_reads = wishes.by_start.values().any(|config| config.local_reads != LocalReads::Off);
         wishes
+    }
+
+    /// The same, with the choices of `local_reads = auto` as they stand in [`chosen_rows`].
+    pub fn with_chosen(mut self, rows: &[(Key, Bytes)]) -> Self {
+        let prefix = chosen_rows().start.len();
+        for start in rows.iter().filter_map(|(row, _)| row.get(prefix..)) {
+            if let Some(config) = self.by_start.get_mut(start) {
+                config.is_chosen = config.local_reads == LocalReads::Auto;
+            }
+        }
+        self
+    }
+
+    /// Whether any span has a `local_reads` other than `off`.
+    pub fn has_local_reads(&self) -> bool {
+        self.has_local_reads
+    }
+
+    /// The start and the config of the span with `key`, unless its `local_reads` is `off`.
+    pub fn with_local_reads(&self, key: &[u8]) -> Option<(&Key, &SpanConfig)> {
+        if !self.has_local_reads {
+            return None;
+        }
+        let before = self.by_start.range::<[u8], _>((Bound::Unbounded, Bound::Included(key))).next_back();
+        before.filter(|(_, config)| key < &config.end[..] && config.local_reads != LocalReads::Off)
     }
 
     /// The same, and borders as they stand in [`super::borders::border_rows`].

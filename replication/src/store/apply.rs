@@ -193,9 +193,11 @@ impl Replica {
         // What is published for the split's index or later holds for the left half alone.
         let mut published_before = Timestamp::ZERO;
         if let Some(handle) = &self.handle {
-            if matches!(staged.after, After::Split { .. }) {
+            if let After::Split { left, .. } = &staged.after {
                 handle.keep_published();
                 published_before = handle.published();
+                // A reader that sees the new index must not see the old span.
+                handle.set_descriptor(left.clone());
             }
             handle.set_applied(position.index, self.applied.closed);
         }
@@ -286,6 +288,7 @@ impl Replica {
         let born = Arc::new(ReplicaHandle::new(self.id, &self.ctx, worker.requests.clone(), right.clone()));
         born.set_applied(layout::INITIAL_INDEX, self.applied.closed);
         born.note_published(published);
+        self.ctx.tell_wishes(&born);
         {
             let mut map = self.ctx.map.write();
             handle.set_descriptor(left.clone());

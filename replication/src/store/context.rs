@@ -22,6 +22,7 @@ use crate::api::{NodeId, RangeEvents, RangeId, RangeReplica, ReplicaId, SystemKv
 use crate::closed::Closed;
 use crate::liveness::{LivenessConfig, Peers};
 use crate::load_pattern::SPLIT_REQUESTS;
+use crate::span_config::Closing;
 use crate::span_config::Wishes;
 use crate::transport::Transport;
 
@@ -269,7 +270,7 @@ pub(crate) struct Context {
     /// The cluster's own state, as soon as it can be read.
     pub system_kv: OnceLock<Arc<dyn SystemKv>>,
     pub range_ids: Arc<RangeIds>,
-    /// Closed timestamps of quiet ranges, told and heard.
+    /// Closed timestamps outside the log, sent and received.
     pub closed: Arc<Closed>,
     /// What tables want of their ranges.
     pub wishes: RwLock<Arc<Wishes>>,
@@ -333,8 +334,12 @@ impl Context {
     /// Tells a replica what is wanted of its range. As long as the range reaches over a border of wishes, that is what no table can object to.
     pub(crate) fn tell_wishes(&self, handle: &ReplicaHandle) {
         let (wishes, descriptor) = (self.wishes.read().clone(), handle.descriptor());
-        let ahead = wishes.at(&descriptor.span.start).closed_ahead && wishes.border_in(&descriptor.span).is_none();
-        handle.set_closes_ahead(ahead);
+        let closing = wishes.at(&descriptor.span.start).closing();
+        handle.set_closing(if closing == Closing::Behind || wishes.border_in(&descriptor.span).is_some() {
+            Closing::Behind
+        } else {
+            closing
+        });
     }
 
     /// The size at which the range with `key` is split.

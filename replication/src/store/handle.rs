@@ -11,8 +11,8 @@ use futures::future::BoxFuture;
 use meridian_clock::controls::Control;
 use meridian_clock::trace::{Span, SpanKind};
 use meridian_clock::{Clock, Timestamp};
-use meridian_storage::Key;
 use meridian_storage::version::ActiveVersion;
+use meridian_storage::{Key, Version};
 use parking_lot::RwLock;
 use smallvec::SmallVec;
 use tokio::sync::{mpsc, oneshot};
@@ -28,9 +28,10 @@ use super::worker::{ProposalKind, Request, WorkerMessage};
 use crate::api::{
     AdminError, Applied, Command, Lease, NodeId, NotLeaseholder, ProposeError, RangeDescriptor, RangeId, RangeReplica, ReplicaId, Term,
 };
-use crate::closed::Closed;
+use crate::closed::{Basis, Closed, Followers, Terms};
 use crate::liveness::{Peer, quorum_end, solo_ahead};
 use crate::load_pattern::Touched;
+use crate::span_config::Closing;
 
 /// Largest command, in encoded bytes. The transport and the log bound what one message may be.
 pub const MAX_COMMAND_BYTES: usize = 32 << 20;
@@ -119,7 +120,9 @@ pub struct ReplicaHandle {
     pub(crate) tally: Tally,
     pub(crate) heat: Heat,
     pub(crate) size: Size,
-    closes_ahead: AtomicBool,
+    closing: RwLock<Closing>,
+    /// [`RangeReplica::set_has_readers`].
+    has_readers: AtomicBool,
     /// Where the range stands in a merge.
     stage: RwLock<Option<Stage>>,
     /// Up to where may have been served or closed under a lease that was given up for a merge.
@@ -153,7 +156,8 @@ impl ReplicaHandle {
             tally: Tally::default(),
             heat: Heat::default(),
             size: Size::default(),
-            closes_ahead: AtomicBool::new(false),
+            closing: RwLock::default(),
+            has_readers: AtomicBool::new(false),
             stage: RwLock::new(None),
             served: AtomicU64::new(0),
         }
@@ -183,15 +187,46 @@ impl ReplicaHandle {
         self.gone.store(true, Ordering::SeqCst);
     }
 
-    /// Says whether timestamps are closed ahead of the present here, for as long as this replica leads. The reader of the wishes calls this after each change
-    /// of them.
-    pub fn set_closes_ahead(&self, ahead: bool) {
-        self.closes_ahead.store(ahead, Ordering::Relaxed);
+    /// Says how the range closes timestamps while this replica leads. The reader of the span configs calls this after each change of them.
+    pub(crate) fn set_closing(&self, closing: Closing) {
+        if std::mem::replace(&mut *self.closing.write(), closing) != closing {
+            self.update_feed(self.lease.read().as_ref());
+        }
+    }
+
+    /// How the feed closes the range's timestamps now.
+    pub(crate) fn feed_closing(&self) -> Closing {
+        match self.closing() {
+            Closing::Behind => Closing::Behind,
+            _ if !self.version.allows(Version::LOCAL_READS) => Closing::Behind,
+            Closing::OnDemand if self.has_readers.load(Ordering::Relaxed) => Closing::Ahead,
+            Closing::OnDemand => Closing::Behind,
+            closing => closing,
+        }
+    }
+
+    fn followers(&self) -> Followers {
+        let mut followers: Followers = self.descriptor.read().replicas.iter().map(|r| r.node).filter(|node| *node != self.node).collect();
+        followers.sort_unstable();
+        followers
+    }
+
+    /// `None`: the range cannot be in the feed. The caller holds the lock of the lease, so the terms cannot be outdated when the feed gets them.
+    fn feed_terms(&self, lease: Option<&LeaseBasis>) -> Option<Terms> {
+        let lease = lease.filter(|lease| lease.outgoing.is_empty())?;
+        let mut basis: Basis = lease.voters.iter().filter_map(|(peer, epoch)| Some((peer.as_ref()?.node, *epoch))).collect();
+        basis.sort_unstable();
+        Some(Terms { basis, followers: self.followers(), closing: self.feed_closing() }).filter(|terms| !terms.followers.is_empty())
+    }
+
+    /// A5: the feed follows every change of what the lease rests on.
+    fn update_feed(&self, lease: Option<&LeaseBasis>) {
+        self.sides.feed.change_terms(self.range, || self.feed_terms(lease), &self.published);
     }
 
     /// Takes the range out of the feed.
     pub(crate) fn leave_feed(&self) {
-        self.note_published(self.sides.feed.leave(self.range));
+        self.sides.feed.leave(self.range, &self.published);
     }
 
     /// Notes that the feed has published up to `closed`.
@@ -237,7 +272,9 @@ impl ReplicaHandle {
 
     /// Replaces the lease; answers with the one that was there.
     pub(crate) fn set_lease(&self, basis: Option<LeaseBasis>) -> Option<LeaseBasis> {
-        std::mem::replace(&mut *self.lease.write(), basis)
+        let mut lease = self.lease.write();
+        self.leave_feed();
+        std::mem::replace(&mut *lease, basis)
     }
 
     /// The term of the lease held.
@@ -260,14 +297,17 @@ impl ReplicaHandle {
                 }
             }
         }
+        self.update_feed(lease.as_ref());
     }
 
     /// Replaces the voters under a standing lease.
     pub(crate) fn set_voters(&self, voters: SmallVec<[Promiser; 8]>, outgoing: SmallVec<[Promiser; 8]>) {
-        if let Some(basis) = &mut *self.lease.write() {
+        let mut lease = self.lease.write();
+        if let Some(basis) = &mut *lease {
             basis.voters = voters;
             basis.outgoing = outgoing;
         }
+        self.update_feed(lease.as_ref());
     }
 
     pub(crate) fn not_leaseholder(&self) -> NotLeaseholder {
@@ -301,7 +341,7 @@ impl ReplicaHandle {
             Ok(_) => return futures::future::ready(Err(ProposeError::Overloaded(self.range))).boxed(),
             Err(error) => return futures::future::ready(Err(error.into())).boxed(),
         };
-        if mode == ProposalMode::Ingest && self.version.allows(meridian_storage::Version::LARGE_CLUSTERS) {
+        if mode == ProposalMode::Ingest && self.version.allows(Version::LARGE_CLUSTERS) {
             payload.insert(0, codec::INGESTED);
         }
         let span = Span::child("raft.replicate", SpanKind::Internal).with_number("meridian.range.id", self.range.0);
@@ -380,8 +420,25 @@ impl RangeReplica for ReplicaHandle {
         let _ = self.worker.try_send(WorkerMessage::Request { range: self.range, request: Request::Leader });
     }
 
-    fn closes_ahead(&self) -> bool {
-        self.closes_ahead.load(Ordering::Relaxed)
+    fn enter_idle(&self) {
+        let lease = self.lease.read();
+        self.sides.feed.join(self.range, self.applied_index(), || self.feed_terms(lease.as_ref()), &self.published);
+    }
+
+    fn closing(&self) -> Closing {
+        *self.closing.read()
+    }
+
+    fn set_has_readers(&self, has_readers: bool) {
+        if self.has_readers.swap(has_readers, Ordering::Relaxed) != has_readers {
+            self.update_feed(self.lease.read().as_ref());
+        }
+    }
+
+    fn leads(&self) -> Option<SmallVec<[(NodeId, Duration); 4]>> {
+        let descriptor = self.descriptor();
+        let voters: Followers = descriptor.replicas.iter().filter(|r| r.role.votes() && r.node != self.node).map(|r| r.node).collect();
+        self.version.allows(Version::LOCAL_READS).then(|| self.sides.delays.leads(&voters, &self.followers(), self.sides.interval))
     }
 
     fn asked_by(&self, gateway: NodeId) -> bool {

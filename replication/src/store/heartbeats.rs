@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use meridian_clock::Timestamp;
 use meridian_clock::controls::Control;
 use meridian_storage::engine::Batch;
 use meridian_storage::{Version, grown};
@@ -34,6 +35,7 @@ const STALL_MAX: Duration = Duration::from_secs(3);
 const DISK_FIELD: u32 = 1;
 const LAG_FIELD: u32 = 2;
 const ANSWER_FIELD: u32 = 3;
+const TIMING_FIELD: u32 = 4;
 /// For so long most peers must disagree with this node's clock before it takes itself out: a single late look proves nothing.
 const CLOCK_SUSPICION: Duration = Duration::from_secs(1);
 /// Bounds below this many nanoseconds are not worth a word.
@@ -45,6 +47,15 @@ struct RangePeers {
     all: BTreeSet<NodeId>,
     /// Those that always get heartbeats: one of the two nodes votes in a shared range.
     voting: BTreeSet<NodeId>,
+}
+
+/// The fields behind a liveness message.
+struct Trailer {
+    disk: DiskReport,
+    lag: Duration,
+    is_answer: bool,
+    /// The sender's `earliest`, and the delay of the receiver's messages to it in microseconds (`closed::lead`).
+    timing: Option<(Timestamp, u32)>,
 }
 
 /// What the task on the main runtime tells the sender.
@@ -67,7 +78,10 @@ pub(super) struct LivenessReceiver(pub Arc<Context>);
 impl Handler for LivenessReceiver {
     fn message(&self, from: NodeId, body: Bytes) {
         match decode(&body) {
-            Ok((message, disk, lag, is_answer)) => {
+            Ok((message, Trailer { disk, lag, is_answer, timing })) => {
+                if let Some((sent, outgoing)) = timing {
+                    self.0.closed.delays.note(from, self.0.clock.now().latest.since(sent), Duration::from_micros(outgoing.into()));
+                }
                 if let Some(delta) = &message.closed {
                     for range in self.0.closed.inlet.replaced_by(from, message.incarnation, delta) {
                         self.0.map.read().get(range).inspect(|replica| replica.keep_published());
@@ -92,19 +106,25 @@ impl Handler for LivenessReceiver {
     }
 }
 
-/// A liveness message with this node's disk report and lag, as far as the cluster version allows them.
-fn encode(ctx: &Context, message: &LivenessMessage, is_answer: bool) -> Bytes {
+/// A liveness message with its [`Trailer`], as far as the cluster version allows that.
+fn encode(ctx: &Context, to: NodeId, message: &LivenessMessage, is_answer: bool) -> Bytes {
     let Ok(mut writer) = grown::Writer::new(message, ctx.transport.version().get()) else { return codec::to_bytes(message).into() };
     let lag_ms = u32::try_from(ctx.lags.of(ctx.node).as_millis()).unwrap_or(u32::MAX);
     _ = writer.field(DISK_REPORTS, DISK_FIELD, &ctx.disks.of(ctx.node));
     _ = writer.field(Version::LARGE_CLUSTERS, LAG_FIELD, &lag_ms);
     _ = writer.field(Version::LARGE_CLUSTERS, ANSWER_FIELD, &is_answer);
+    let delay = u32::try_from(ctx.closed.delays.incoming(to).as_micros()).unwrap_or(u32::MAX);
+    _ = writer.field(Version::LOCAL_READS, TIMING_FIELD, &Some((ctx.clock.now().earliest, delay)));
     writer.finish().into()
 }
 
-fn decode(bytes: &[u8]) -> postcard::Result<(LivenessMessage, DiskReport, Duration, bool)> {
+fn decode(bytes: &[u8]) -> postcard::Result<(LivenessMessage, Trailer)> {
     let (message, mut fields) = grown::read(bytes)?;
-    Ok((message, fields.take(DISK_FIELD)?, Duration::from_millis(fields.take::<u32>(LAG_FIELD)?.into()), fields.take(ANSWER_FIELD)?))
+    let lag = Duration::from_millis(fields.take::<u32>(LAG_FIELD)?.into());
+    Ok((
+        message,
+        Trailer { disk: fields.take(DISK_FIELD)?, lag, is_answer: fields.take(ANSWER_FIELD)?, timing: fields.take(TIMING_FIELD)? },
+    ))
 }
 
 /// Every interval, sends one small message to each peer that needs one, and notices those that have fallen silent.
@@ -123,7 +143,7 @@ async fn send_heartbeats(ctx: Arc<Context>, shared: Arc<Mutex<Shared>>) {
             (shared.peers.clone(), now.saturating_duration_since(shared.last_run) > STALL_MAX)
         };
         if count.is_multiple_of(2) && !is_stalled {
-            ctx.closed.feed.advance(ctx.clock.now(), ctx.config.closed_lag, |basis| ctx.peers.lease_end(basis));
+            ctx.closed.advance(ctx.clock.now(), ctx.config.closed_lag, |basis| ctx.peers.lease_end(basis));
             peers.all.iter().for_each(|node| send_heartbeat(&ctx, *node, !peers.voting.contains(node), now));
             judge_own_clock(&ctx, &peers.voting, now, &mut suspected);
         }
@@ -144,7 +164,7 @@ fn send_heartbeat(ctx: &Context, node: NodeId, is_answer: bool, now: Instant) {
         return;
     }
     let message = ctx.peers.message(node, now, &ctx.closed, ctx.transport.clock_refused(node));
-    if let Err(error) = ctx.transport.send(node, TrafficClass::Control, Service::Liveness, encode(ctx, &message, is_answer)) {
+    if let Err(error) = ctx.transport.send(node, TrafficClass::Control, Service::Liveness, encode(ctx, node, &message, is_answer)) {
         tracing::trace!(to = %node, %error, "heartbeat not sent");
     }
 }

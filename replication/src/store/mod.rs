@@ -89,6 +89,7 @@ use rand::Rng as _;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 
+pub use crate::closed::lead::{PRESENT_LAG, ahead_target};
 pub use admin::{AdminCallError, AdminReply, AdminRequest, call as admin_call, hot_ranges};
 pub(crate) use context::Context;
 pub use context::{CLOSED_LAG, MERGE_REQUESTS_PART, StoreConfig};
@@ -203,6 +204,7 @@ impl Store {
             })
             .unzip();
         let range_ids = Arc::new(RangeIds::load(&*engine, node, log_writer.clone())?);
+        let closed_interval = config.liveness.interval;
         let ctx = Arc::new(Context {
             node,
             peers: Peers::new(clock.clone(), config.liveness, layout::read_reach(&*engine)?, &entropy),
@@ -219,7 +221,7 @@ impl Store {
             publisher: Arc::new(AddressPublisher::default()),
             system_kv: OnceLock::new(),
             range_ids,
-            closed: Arc::default(),
+            closed: Arc::new(crate::closed::Closed { interval: closed_interval, ..Default::default() }),
             wishes: RwLock::default(),
             wishes_changed: Arc::default(),
             checksums: Mutex::default(),
@@ -337,6 +339,10 @@ impl RangeHost for Store {
     fn note_group_requests(&self, gateway: NodeId, requests: &[(RangeId, u64)]) {
         let mut sums = self.group_requests.lock();
         requests.iter().for_each(|(range, count)| *sums.entry((*range, gateway)).or_default() += count);
+    }
+
+    fn limit_lead(&self, lead_max: std::time::Duration) {
+        _ = self.ctx.closed.lead_max.set(lead_max);
     }
 
     fn is_lost(&self, node: NodeId) -> bool {

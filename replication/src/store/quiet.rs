@@ -4,11 +4,11 @@
 //! replica.
 
 use raft::ProgressState;
-use smallvec::SmallVec;
 
 use super::codec::PacketBody;
 use super::replica::{Effects, Replica};
-use crate::api::{NodeId, ReplicaId, Term};
+use crate::api::ReplicaId;
+use crate::span_config::Closing;
 
 /// Whether a replica has anything to do.
 #[derive(Default)]
@@ -17,19 +17,29 @@ pub(super) struct Activity {
     pub awake: bool,
     /// Ticks in which nothing was to be done.
     pub idle_ticks: usize,
-    /// Its closed timestamp is told by node.
+    /// It may have joined the feed when it went quiet.
     pub in_feed: bool,
 }
 
 impl Replica {
     pub(super) fn wake(&mut self) {
-        self.leave_feed();
+        if std::mem::take(&mut self.activity.in_feed) && !self.has_local_readers() {
+            self.leave_feed();
+        }
         self.activity.awake = true;
         self.campaign.is_queued = false;
         self.activity.idle_ticks = 0;
     }
 
+    /// Whether followers read at the present or close to it. Such a range is in the feed whenever it has no write in flight.
+    pub(super) fn has_local_readers(&self) -> bool {
+        self.handle.as_ref().is_some_and(|handle| handle.feed_closing() != Closing::Behind)
+    }
+
     pub(super) fn try_quiet(&mut self, fx: &mut Effects) {
+        if self.has_local_readers() {
+            self.join_feed();
+        }
         let (last, term, now) = (self.last_index(), self.term(), self.ctx.clock.now());
         let log = &self.raw.raft.raft_log;
         let settled = self.pending.is_empty()
@@ -72,34 +82,18 @@ impl Replica {
             self.send_to(*node, ReplicaId(*peer), PacketBody::Quiet { term, commit: last }, fx);
         }
         self.go_quiet(fx);
-        self.join_feed(followers.iter().map(|(node, _)| *node).collect());
+        self.join_feed();
+        self.activity.in_feed = true;
     }
 
-    /// Quiet, with everything applied and every stamp counted: from now on the closed timestamp is told by node (see [`crate::closed`]).
-    fn join_feed(&mut self, followers: SmallVec<[NodeId; 4]>) {
-        let (Some(handle), Some(descriptor)) = (self.handle.clone(), self.descriptor.clone()) else { return };
-        if followers.is_empty() || !self.is_leader() || handle.lease_term() != Some(Term(self.term())) {
-            return;
-        }
-        let voters = descriptor.replicas.iter().filter(|r| super::codec::votes(r) && r.id != self.id);
-        let mut basis: crate::closed::Basis = voters.map(|r| (r.node, self.leadership.stamps.get(&r.id.0).copied().unwrap_or(0))).collect();
-        basis.sort_unstable();
-        let (ctx, range, index) = (self.ctx.clone(), self.range, self.applied.index);
-        let mut entered = false;
-        ctx.events.idle(range, &mut || {
-            handle.note_published(ctx.closed.feed.join(range, index, basis.clone(), followers.clone()));
-            entered = true;
-        });
-        self.activity.in_feed = entered;
+    /// Joins the feed, unless a write is in flight.
+    fn join_feed(&self) {
+        self.handle.iter().for_each(|handle| self.ctx.events.idle(&**handle));
     }
 
-    /// Something happens here, or the lease rests on something else from now on.
-    pub(super) fn leave_feed(&mut self) {
-        if std::mem::take(&mut self.activity.in_feed)
-            && let Some(handle) = &self.handle
-        {
-            handle.leave_feed();
-        }
+    /// Nothing more is published for the range until it joins again (see [`crate::closed`]).
+    pub(super) fn leave_feed(&self) {
+        self.handle.iter().for_each(|handle| handle.leave_feed());
     }
 
     pub(super) fn on_quiet(&mut self, from: ReplicaId, term: u64, commit: u64, fx: &mut Effects) {

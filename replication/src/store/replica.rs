@@ -357,6 +357,7 @@ impl Replica {
     /// `waiter` waits for the entry just appended.
     pub(super) fn wait_for_last(&mut self, waiter: Waiter) {
         self.wake();
+        self.choose_commit_broadcast();
         self.pending.insert(self.last_index(), Pending { term: self.term(), waiter });
     }
 

@@ -52,7 +52,12 @@ impl Replica {
 
     pub(super) fn set_split_in_flight(&mut self, in_flight: bool) {
         self.leadership.split_in_flight = in_flight;
-        self.raw.skip_bcast_commit(!in_flight);
+        self.choose_commit_broadcast();
+    }
+
+    /// Followers hear of each commit at once during a split, and where they read the present. Otherwise see `Replica::tell_commit`.
+    pub(super) fn choose_commit_broadcast(&mut self) {
+        self.raw.skip_bcast_commit(!self.leadership.split_in_flight && !self.has_local_readers());
     }
 
     /// The right half of a split, on the node that led the left: it leads here too, with everything in memory.

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_replication::api::{RangeAdmin as _, RangeHost as _};
+use meridian_replication::api::RangeAdmin as _;
 use meridian_replication::placement::Wishes;
 use meridian_replication::span_config::{SpanConfig, span_config_key};
 use meridian_storage::Span;
@@ -51,12 +51,6 @@ pub async fn keep(cluster: Arc<Cluster>) {
     loop {
         for process in cluster.processes() {
             process.store.heed(wishes.clone());
-            for replica in process.store.replicas() {
-                let ahead = spans.iter().any(|span| span.covers(&replica.descriptor().span));
-                if let Some(handle) = process.store.handle(replica.range_id()) {
-                    handle.set_closes_ahead(ahead);
-                }
-            }
         }
         sleep(TELL_EVERY).await;
     }

@@ -179,8 +179,8 @@ impl RangeEvents for Watched {
         self.inner.range_merged(left, span);
     }
 
-    fn idle(&self, range: RangeId, enter: &mut dyn FnMut()) {
-        self.inner.idle(range, enter);
+    fn idle(&self, replica: &dyn RangeReplica) {
+        self.inner.idle(replica);
     }
 
     fn replica_removed(&self, range: RangeId) {

@@ -268,10 +268,13 @@ impl Txn {
     }
 
     fn take_point(&mut self, want: &Wanted, reply: PointReply, moved_to: &mut Timestamp) -> Result<Got, KvError> {
+        let key = &want.get.key;
+        if let Some(lock) = want.get.lock {
+            self.count_if_contended(key, lock, reply.version.map_or(Timestamp::ZERO, |(ts, _)| ts));
+        }
         if reply.skipped {
             return Ok(Got::Skipped);
         }
-        let key = &want.get.key;
         if self.new_storage.is_ingested(key) {
             return Ok(Got::Value(self.buffer.visible(key, want.explicit).cloned().unwrap_or(reply.value)));
         }
@@ -323,6 +326,14 @@ impl Txn {
             Some(own) => own.clone(),
             None => reply.value,
         }))
+    }
+
+    /// Counts a lock of a queue, or of a row that was just `written`, against closing its table ahead.
+    fn count_if_contended(&self, key: &Key, lock: Locking, written: Timestamp) {
+        let is_hot = lock.strength >= LockStrength::NoKeyUpdate && written.plus(CONTENDED_WITHIN) > self.started;
+        if is_hot || lock.wait == LockWait::SkipLocked {
+            self.gateway.router.leaseholders().count_conflict(key);
+        }
     }
 
     /// A lock gave a version that the snapshot does not have.
@@ -636,6 +647,9 @@ impl Txn {
         }
         self.seen = self.seen.max(reply.newest);
         self.hint = self.hint.max(reply.hint);
+        if let Some(lock) = part.lock {
+            self.count_if_contended(&stretch.start, lock, reply.locked.iter().map(|row| row.version.0).max().unwrap_or_default());
+        }
         // A statement may compute for long over few rows: those are read again in no time.
         self.long_reads |= heavy::is_heavy() && (reply.resume.is_some() || reply.handed.is_some() || reply.rows.len() >= LONG_ROWS);
         let skips = part.lock.is_some_and(|l| l.wait == LockWait::SkipLocked);

@@ -572,7 +572,7 @@ impl Txn {
         Box::pin(self.weaken_row_locks(locks))
     }
 
-    /// Whether the transaction has locked a row `FOR UPDATE` in a range whose timestamps are closed ahead. Its later snapshots may then lack the
+    /// Below version 11: whether the transaction has locked a row `FOR UPDATE` in a range whose timestamps are closed ahead. Its later snapshots may then lack the
     /// commits of that lock's previous holders (R2), so only [`Txn::insist`] proves that the row has no children.
     pub fn has_lock_closed_ahead(&self) -> bool {
         self.has_lock_closed_ahead
@@ -677,6 +677,7 @@ impl Txn {
                 self.state = State::Done;
                 self.note_range_group();
             }
+            self.count_retry(&outcome);
             if matches!(outcome, Err(KvError::Ambiguous(_))) {
                 self.gateway.unknown_commits.fetch_add(1, Ordering::Relaxed);
             }

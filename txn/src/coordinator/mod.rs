@@ -481,8 +481,17 @@ impl Txn {
         outcome
     }
 
+    fn count_retry<T>(&self, outcome: &Result<T, KvError>) {
+        if let Err(KvError::Retry { key, .. }) = outcome
+            && !matches!(self.probe, Probe::Found(_))
+        {
+            self.gateway.router.leaseholders().count_conflict(key);
+        }
+    }
+
     /// Marks the transaction failed unless the error is one that it survives.
     fn settle<T>(&mut self, outcome: Result<T, KvError>) -> Result<T, KvError> {
+        self.count_retry(&outcome);
         if let Err(error) = &outcome
             && self.state == State::Open
             && !matches!(

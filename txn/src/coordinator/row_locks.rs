@@ -148,22 +148,20 @@ impl Txn {
 
     /// The lock on `key` that was answered with `hint`.
     pub(super) fn granted(&mut self, key: &Key, strength: LockStrength, hint: Timestamp, check: LockCheck) -> RowLock {
-        // Where timestamps are closed ahead, every hint lies in the future. Elsewhere such a hint is that of a previous holder that wrote there.
-        // The time of the request decides, not that of the answer, which may have been delayed beyond a failover.
+        let router = &self.gateway.router;
+        // Below version 11 the hints of a `GLOBAL` table include its lead. The time of the request decides, not that of the answer, which may have
+        // been delayed beyond a failover.
         let near = self.lock_requested.plus(self.gateway.config.closed_lead / 3);
-        let closed_ahead = hint > near && self.gateway.router.is_closed_ahead(key);
-        if !closed_ahead || check == LockCheck::Always {
+        let has_lead = hint > near && !router.all_know(Version::LOCAL_READS) && router.is_global(key);
+        if !has_lead || check == LockCheck::Always {
             self.previous_holders = self.previous_holders.max(hint);
         }
-        let lock = RowLock { strength, granted: hint, check, statement: self.statement, earlier: None };
-        if !closed_ahead {
-            return lock;
-        }
-        self.has_lock_closed_ahead |= strength == LockStrength::Update;
+        self.has_lock_closed_ahead |= has_lead && strength == LockStrength::Update;
         // A child insists if it knows that every remover of this parent validates its search for children (R5). That spares the trip of the check.
-        let check = if check == LockCheck::Reference && self.insists { LockCheck::None } else { check };
-        // Such a hint may lie beyond the next epoch.
-        RowLock { granted: self.lock_requested, check, ..lock }
+        let check = if check == LockCheck::Reference && self.insists && router.is_global(key) { LockCheck::None } else { check };
+        // A hint with a lead may lie beyond the next epoch.
+        let granted = if has_lead { self.lock_requested } else { hint };
+        RowLock { strength, granted, check, statement: self.statement, earlier: None }
     }
 
     /// Call before a lock request is sent.

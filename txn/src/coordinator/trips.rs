@@ -90,7 +90,7 @@ pub(super) async fn send_read(
         if matches!(request, Request::Scan(_) | Request::Scans { .. }) {
             stay.begin().await;
         }
-        if let Some(answer) = router.load_nearby(header, &request).await {
+        if let Some(answer) = router.wait_for_nearby(header, &request).await {
             parallel.here.fetch_add(1, Ordering::Relaxed);
             return answer.map_err(SendError::Kv);
         }
@@ -119,7 +119,7 @@ pub(super) async fn send_validations(
     parallel: &ParallelTrips,
 ) -> Vec<Result<Response, SendError>> {
     let needs_leaseholder =
-        |(route, reads): &(Route, Reads)| !route.is_local() && !router.closes_ahead(route) && router.valid_near(reads, at).is_none();
+        |(route, reads): &(Route, Reads)| !route.is_local() && !router.is_remote_global(route) && router.valid_near(reads, at).is_none();
     let is_combined: Vec<bool> = parts.iter().map(|part| parts.len() > 1 && needs_leaseholder(part)).collect();
     let (mut combined, mut single) = (Vec::new(), Vec::new());
     for ((route, reads), is_combined) in parts.iter().zip(&is_combined) {
@@ -150,7 +150,7 @@ async fn send_validation(
         parallel.here.fetch_add(1, Ordering::Relaxed);
         return Ok(Response::Valid(newest));
     }
-    if router.closes_ahead(route)
+    if router.is_remote_global(route)
         && let Some(newest) = Box::pin(router.valid_in_region(route, header, reads, at)).await
     {
         parallel.took(Trips { nodes: 1, regions: 0 });

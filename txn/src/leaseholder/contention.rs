@@ -138,6 +138,9 @@ impl Leaseholders {
     async fn wait_for(&self, state: &Arc<RangeState>, header: &Header, blocked: Blocked, since: Instant) -> Result<(), Refusal> {
         let is_contention =
             matches!(blocked, Blocked::Lock { .. } | Blocked::Intent { .. } | Blocked::Undecided { .. } | Blocked::Locked { .. });
+        if let Blocked::Lock { key, .. } = &blocked {
+            self.count_conflict(key);
+        }
         let _timer = is_contention.then(|| WaitTimer::start(self, header.attempt));
         match blocked {
             Blocked::Refused(refusal) => Err(*refusal),

@@ -17,14 +17,15 @@
 //!
 //! A child's lock on its parent needs less: the parent must exist, and no other transaction may be deleting it. So that lock is taken again if it was lost.
 
-use meridian_clock::Timestamp;
+use meridian_clock::{Clock, Timestamp};
+use meridian_replication::store::CLOSED_LAG;
 use meridian_storage::mvcc::{self, AttemptId};
 use meridian_storage::{Key, Reader, Span};
 
 use super::locks::Acquired;
 use super::range::{Blocked, Inner, RangeState};
 use crate::api::{Columns, LockStrength, RetryCause};
-use crate::request::{PointRead, Response};
+use crate::request::{Header, PointRead, Response};
 
 /// Locks that one listing looks at.
 const LISTED_LOCKS_MAX: usize = 1024;
@@ -56,12 +57,18 @@ pub(super) fn check_held(inner: &Inner, attempt: AttemptId, key: &Key, granted: 
     if inner.locks.is_held_since(key, attempt, granted) { Ok(()) } else { Err(RetryCause::LockLost.at(key.clone()).into()) }
 }
 
-/// The part of a lock's hint that does not depend on its key: above the closed timestamp, and not below the epoch.
-pub(super) fn least_hint(inner: &Inner) -> Timestamp {
-    inner.closed.next().max(inner.locks.epoch())
+/// The part of a lock's hint that does not depend on its key: above an ordinary closed timestamp, and not below the epoch. A lead is no part of it,
+/// since the gateway also dates the lock by the hint (R1), and takes its next snapshot there (R2).
+pub(super) fn least_hint(inner: &Inner, clock: &Clock) -> Timestamp {
+    inner.closed.min(clock.now().earliest.minus(CLOSED_LAG)).next().max(inner.locks.epoch())
 }
 
 impl RangeState {
+    /// R1: a hint leaves only within the lease, so that it lies below the epoch of the next one. The row's version may lie beyond (A2).
+    pub(super) fn check_hint(&self, header: &Header, hint: Timestamp) -> Result<(), Blocked> {
+        if hint > header.read_ts { self.lease_at(hint).map(drop) } else { Ok(()) }
+    }
+
     /// Takes all locks from an attempt whose gateway has ended it or does not answer.
     pub(super) fn revoke(&self, attempt: AttemptId, has_ended: bool, now: Timestamp) {
         match has_ended {

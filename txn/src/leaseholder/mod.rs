@@ -29,7 +29,7 @@
 //!   touched      which keys a request is about
 //!   inventory    who holds and who waits, for people to see; locks of the dead go
 //!   gc           old versions and old records go; `gc_plan` says where to look
-//!   ahead        ranges that every replica can read now (A1–A3)
+//!   ahead        ranges that every replica can read now (A1 to A5)
 //!   merge        a range gets the keys of its neighbour
 //! ```
 //! Evaluation is synchronous and awaits nothing: it answers, or names what is in the way. [`Leaseholders::execute`] is the thin shell around it. It waits
@@ -108,6 +108,7 @@ use tokio::time::Instant;
 
 use crate::api::{KvError, LOCK_CHECKS, LockStrength, Program, ProgramEvaluator};
 use crate::config::Config;
+use crate::read_counts::SpanCounts;
 use crate::request::{Header, PointGet, PointReply, RangeScan, Refusal, Request, Response, ScanReply, storage_error};
 use cache::{Cache, Memory};
 use counters::{Carried, Counters};
@@ -119,6 +120,7 @@ use range::{After, Blocked, OnItsWay};
 use tscache::TimestampCache;
 use write::{Evaluated, Outcome};
 
+pub(crate) use ahead::Lead;
 pub use cache::budget::RowCacheUsage;
 pub(crate) use cluster::Cluster;
 pub(crate) use ingest::LOAD_AGE_MAX;
@@ -191,6 +193,8 @@ pub struct Leaseholders {
     change_buffer_bytes: Arc<AtomicUsize>,
     /// The nodes of the clients of the forwarded transactions that run here.
     pub(crate) origins: Mutex<BTreeMap<AttemptId, NodeId>>,
+    /// What `local_reads` saves and costs on this node.
+    pub(crate) counts: SpanCounts,
     /// Leases that began without the row locks of the previous leaseholder.
     pub(crate) failovers: AtomicU64,
     /// Rows of a block of columns.
@@ -250,6 +254,7 @@ impl Leaseholders {
             reported: Default::default(),
             memory: Memory::default(),
             change_buffer_bytes: Arc::default(),
+            counts: SpanCounts::default(),
             failovers: AtomicU64::new(0),
             origins: Mutex::default(),
             block_rows: OnceLock::new(),
@@ -263,6 +268,7 @@ impl Leaseholders {
         let _ = self.gc_ttl.set(config.gc_ttl);
         let _ = self.snapshot_age_max.set(config.snapshot_age_max);
         let _ = self.closed_lead.set(config.closed_lead);
+        host.limit_lead(config.closed_lead);
         self.memory.rows.set(config.row_cache_bytes);
         self.memory.columns.set(config.column_cache_bytes);
         self.memory.marks.set_for_row_cache(config.row_cache_bytes);
@@ -499,6 +505,10 @@ impl Leaseholders {
                 }
             }
         }
+        let (hint, since) = (replies.iter().map(|reply| reply.hint).max().unwrap_or_default(), Instant::now());
+        while let Err(blocked) = state.check_hint(header, hint) {
+            self.wait(state, header, blocked, since).await?;
+        }
         Ok(replies)
     }
 
@@ -733,7 +743,7 @@ impl Leaseholders {
             Ok(written) => state.lock().note_written(&written, &batch, &after),
             Err(error) => return Err(storage_error(error).into()),
         }
-        let closed = state.close(self.closing(state));
+        let closed = state.close(self.closed_target(state), &latches);
         let node = self.host.get().map_or(NodeId(0), |h| h.node());
         let command = Command { request: self.request_id(node), closed, batch };
         let is_awaited = after.over.is_some_and(|attempt| state.lock().locks.is_awaited(attempt));
@@ -880,9 +890,9 @@ impl RangeEvents for Leaseholders {
         self.take_in(left, span);
     }
 
-    fn idle(&self, range: RangeId, enter: &mut dyn FnMut()) {
-        if let Some(state) = self.by_id(range) {
-            state.go_idle(enter);
+    fn idle(&self, replica: &dyn RangeReplica) {
+        if let Some(state) = self.by_id(replica.range_id()) {
+            state.go_idle(&mut state.lock());
         }
     }
 

@@ -19,6 +19,7 @@ use futures::future::BoxFuture;
 use meridian_clock::controls::Control;
 use meridian_clock::{TaskGroup, Timestamp};
 use meridian_replication::api::{Applied, Lease, NotLeaseholder, ProposeError, RangeId, RangeReplica, Term};
+use meridian_replication::span_config::Closing;
 use meridian_storage::mvcc::{AttemptId, Intent, Version, Written};
 use meridian_storage::{Batch, Key, Span};
 use parking_lot::{Mutex, MutexGuard};
@@ -115,7 +116,7 @@ pub(crate) struct Inner {
     pub closed: Timestamp,
     /// Nothing is evaluated here, and replication moves the closed timestamp on by itself ([`RangeState::stir`]).
     idle: bool,
-    /// Timestamps of writes that are evaluated but not yet in the log: `closed` stays below them.
+    /// Timestamps of writes that are evaluated but not yet in the log: other commands close only what lies below.
     in_flight: BTreeMap<Timestamp, u32>,
     /// Attempts that wait until the intent on a key is resolved.
     intent_waits: BTreeMap<Key, Vec<(AttemptId, oneshot::Sender<()>)>>,
@@ -240,12 +241,12 @@ impl RangeState {
         Ok(())
     }
 
-    /// Nothing goes on here: if that is so, lets replication close timestamps by itself.
-    pub(crate) fn go_idle(&self, enter: &mut dyn FnMut()) {
-        let mut inner = self.lock();
-        if !inner.ended && inner.latches.is_empty() && inner.in_flight.is_empty() {
+    /// A4: lets replication close timestamps by itself, if no write is in flight. A write keeps its latches until it is applied.
+    pub(crate) fn go_idle(&self, inner: &mut Inner) {
+        let has_writes = !inner.latches.is_empty() || !inner.in_flight.is_empty();
+        if !inner.ended && (!has_writes || Control::FeedAfterWrites.is_off()) {
             inner.idle = true;
-            enter();
+            self.replica.enter_idle();
         }
     }
 
@@ -374,12 +375,13 @@ impl RangeState {
         inner.intent_waits.iter().flat_map(open).collect()
     }
 
-    /// The closed timestamp that a command proposed now may carry, given the target.
-    pub fn close(&self, target: Timestamp) -> Timestamp {
+    /// The closed timestamp that the command with `latches` may carry, given the target. It may close its own write, and no other that is not logged.
+    pub fn close(&self, target: Timestamp, latches: &LatchGuard) -> Timestamp {
         let mut inner = self.lock();
-        let bound = inner.in_flight.first_key_value().map_or(Timestamp::MAX, |(ts, _)| ts.prev());
+        let other = inner.in_flight.iter().find(|(ts, count)| Some(**ts) != latches.flight || **count > 1);
+        let bound = other.map_or(Timestamp::MAX, |(ts, _)| ts.prev());
         inner.closed = inner.closed.max(target.min(bound));
-        inner.closed
+        inner.closed.min(bound)
     }
 
     /// The right side of a split: its locks, reads and in-flight latches leave (or, for latches, stay in both).
@@ -440,6 +442,9 @@ impl RangeState {
             if let Some(ts) = flight {
                 inner.logged(ts);
             }
+            if self.closing() != Closing::Behind {
+                self.go_idle(&mut inner);
+            }
             if inner.heirs.is_empty() { Vec::new() } else { inner.heirs_of(id) }
         };
         for heir in heirs {
@@ -475,7 +480,7 @@ impl Inner {
         with_it
     }
 
-    /// Fixes a lower bound for the timestamp of a write being evaluated: `closed` stays below it until it is in the log.
+    /// Fixes a lower bound for the timestamp of a write being evaluated: no other command closes it until it is in the log.
     pub(crate) fn begin_write(&mut self, guard: &mut LatchGuard, ts: Timestamp) {
         *self.in_flight.entry(ts).or_insert(0) += 1;
         guard.flight = Some(ts);

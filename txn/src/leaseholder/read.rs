@@ -175,6 +175,7 @@ impl Leaseholders {
             }
         };
         self.nothing_removed(state, removals)?;
+        state.check_hint(header, reply.hint)?;
         Ok(reply)
     }
 
@@ -266,7 +267,7 @@ impl Leaseholders {
             if let Ok(newest) = &known {
                 inner.locks.note(key, header.attempt, newest.as_ref().map(|v| (v.ts, v.writer)));
             }
-            (inner.tscache.floor_from(key, header.attempt, least_hint(&inner)), known)
+            (inner.tscache.floor_from(key, header.attempt, least_hint(&inner, &self.clock)), known)
         };
         let ticket = match known {
             Ok(newest) => return Ok(locked_reply(newest, floor)),
@@ -361,7 +362,7 @@ impl Leaseholders {
                 if let Ok(newest) = &known {
                     inner.locks.note(key, attempt, newest.as_ref().map(|v| (v.ts, v.writer)));
                 }
-                let floor = inner.tscache.floor_from(key, attempt, least_hint(inner));
+                let floor = inner.tscache.floor_from(key, attempt, least_hint(inner, &self.clock));
                 looks.push(LockedPoint { key, floor, known, settled: true });
             }
         }
@@ -431,7 +432,7 @@ impl Leaseholders {
                         return None;
                     }
                     match mvcc::intent(reader, &get.key) {
-                        Ok(intent) if intent.as_ref().is_none_or(|i| i.ts > at) => {}
+                        Ok(intent) if intent.as_ref().is_none_or(|i| i.ts > at || i.head().is_lock_only()) => {}
                         _ => return None,
                     }
                     match mvcc::get(reader, &get.key, at) {

@@ -318,11 +318,12 @@ impl Leaseholders {
         stretch.resume = after(asked, scan.direction, &covered);
         self.note_dead(state, header, scan.direction, at, &stretch)?;
         state.lease_at(valid_at)?;
+        state.check_hint(header, hint)?;
         let hint = {
             let mut inner = state.lock();
             state.admit_span(&inner, &scan.span)?;
             inner.tscache.raise_span(&covered, valid_at, attempt);
-            if locked.is_empty() { Timestamp::ZERO } else { hint.max(least_hint(&inner)) }
+            if locked.is_empty() { Timestamp::ZERO } else { hint.max(least_hint(&inner, &self.clock)) }
         };
         Ok(scan_reply(stretch, valid_at, locked, hint))
     }

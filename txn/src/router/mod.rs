@@ -22,9 +22,11 @@ mod change_store;
 mod combined;
 mod delegation;
 mod demand;
+mod leads;
 mod lease_probes;
 mod leaseholders;
 mod links;
+mod local_reads;
 mod lock_waits;
 mod meta;
 mod moved;
@@ -63,8 +65,10 @@ use crate::leaseholder::{Leaseholders, RangeState, span_of};
 use crate::request::{Batch, Counted, Envelope, Header, NodeMessage, Refusal, Request, Response};
 pub(crate) use backoff::Backoff;
 use cache::RangeCache;
+pub(crate) use leads::Aim;
 use lease_probes::CallWait;
 use links::Links;
+pub use local_reads::SpanReads;
 use near::Reminder;
 pub(crate) use read_ahead::ReadAhead;
 pub(crate) use registry::{Live, Registry};
@@ -146,6 +150,7 @@ pub(crate) struct Router {
     region_replicas: region_replicas::RegionReplicas,
     /// When leaseholders of ranges that close ahead were last told of readers here.
     told: Reminder,
+    leads: leads::Leads,
     /// When ranges were last looked up again.
     renewed: Reminder,
     /// When routes for forwarded calls were last confirmed.
@@ -193,6 +198,7 @@ impl Router {
             nearby: Mutex::default(),
             region_replicas: Default::default(),
             told: Reminder::default(),
+            leads: Default::default(),
             renewed: Reminder::default(),
             confirmed: Reminder::default(),
             lost: Lost::default(),
@@ -319,7 +325,7 @@ impl Router {
     }
 
     /// [`Router::read_nearby`], which holds no thread while it waits for the disk.
-    pub(crate) async fn load_nearby(&self, header: &Header, request: &Request) -> Option<Result<Response, KvError>> {
+    async fn load_nearby(&self, header: &Header, request: &Request) -> Option<Result<Response, KvError>> {
         self.leaseholders.read_replica(header, request, || self.read_nearby(header, request)).await
     }
 

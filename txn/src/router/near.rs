@@ -2,22 +2,23 @@
 //!
 //! Some ranges close their timestamps ahead of the present (`leaseholder/ahead`). There a replica on this node answers by itself. Where this node has
 //! none, one on another node of this region does. A replica here says how far it is closed. Of replicas elsewhere only the wishes of the tables are known
-//! (`RangeHost::wishes`).
+//! (`RangeHost::wishes`). If the leaseholder is in another region, a replica that is slightly behind waits instead of sending the reader there.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_clock::Timestamp;
 use meridian_replication::api::{NodeId, RangeId, RangeReplica};
+use meridian_replication::span_config::Closing;
 use meridian_storage::mvcc::Version;
 use meridian_storage::{Key, Version as Release};
 use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::moved::first_key;
 use super::{CALL_TIMEOUT, Route, Router, Target};
-use crate::api::Trips;
+use crate::api::{KvError, Trips};
 use crate::request::{Batch, Envelope, Header, PointGet, Reads, Request, Response};
 
 /// How often a leaseholder is told of readers at a replica here: well within the time for which it goes on closing ahead.
@@ -25,7 +26,13 @@ const TELL_EVERY: Duration = Duration::from_secs(10);
 /// A read of a time that lies this far back needs nobody to close timestamps for it.
 const PRESENT: Duration = Duration::from_secs(1);
 /// For so many ranges this is remembered; beyond that the list starts afresh.
-const RANGES_MAX: usize = 10_000;
+pub(super) const RANGES_MAX: usize = 10_000;
+/// A closed timestamp moves in steps of this length.
+const CLOSED_STEP: Duration = Duration::from_millis(60);
+/// How long a replica waits for the resolution of an intent: two round trips from a distant gateway.
+const RESOLUTION_WAIT: Duration = Duration::from_millis(400);
+/// How often a waiting reader looks at the replica.
+const LOOK_EVERY: Duration = Duration::from_millis(2);
 
 /// When something was last done for each range.
 #[derive(Debug, Default)]
@@ -136,14 +143,42 @@ impl Router {
         parts.get_mut(at).map(|(_, part)| part)
     }
 
-    /// Whether a read of the present had better be tried near here first: it takes no lock, and a replica is closed up to there, or one in this region may be.
+    /// Notes a read that is about to be sent, and tells whether to try it near here first: it takes no lock, and a replica is closed up to there,
+    /// will be soon, or one in this region may be.
     pub(crate) fn may_be_near(&self, route: &Route, header: &Header, request: &Request) -> bool {
-        if route.is_local() || !is_plain(request) {
-            return false;
+        let (Target::Remote(leader), Some(key)) = (&route.target, first_key(request)) else { return false };
+        self.note_remote_read(key, route.range, *leader, is_plain(request));
+        let is_closed = || self.host.replica_for_key(key).is_some_and(|replica| replica.closed_timestamp() >= header.read_ts);
+        is_plain(request) && (is_closed() || self.links.is_far(*leader) && self.has_local_reads(key))
+    }
+
+    fn has_local_reads(&self, key: &[u8]) -> bool {
+        self.host.wishes().at(key).closing() != Closing::Behind
+    }
+
+    /// [`Router::load_nearby`], which waits for the replica if that is likely to be quicker than asking the leaseholder.
+    pub(crate) async fn wait_for_nearby(&self, header: &Header, request: &Request) -> Option<Result<Response, KvError>> {
+        let begun = Instant::now();
+        loop {
+            if let Some(answer) = self.load_nearby(header, request).await {
+                return Some(answer);
+            }
+            match self.patience(header, request) {
+                Some(patience) if begun.elapsed() < patience => sleep(LOOK_EVERY).await,
+                // The obstacle may have gone between the two looks.
+                _ => return self.load_nearby(header, request).await,
+            }
         }
-        match first_key(request).and_then(|key| self.host.replica_for_key(key)) {
-            Some(replica) => replica.closed_timestamp() >= header.read_ts,
-            None => self.host.wishes().at(&route.span.start).closed_ahead,
+    }
+
+    /// How long a read may wait for the replica on this node. `None`: waiting would not help.
+    fn patience(&self, header: &Header, request: &Request) -> Option<Duration> {
+        let key = first_key(request).filter(|key| is_plain(request) && self.has_local_reads(key))?;
+        let replica = self.host.replica_for_key(key)?;
+        let worth_waiting = self.round_trip(replica.leader().filter(|leader| self.links.is_far(*leader))?) + CLOSED_STEP;
+        match replica.closed_timestamp() {
+            closed if closed >= header.read_ts => self.leaseholders.meets_committing(header, request).then_some(RESOLUTION_WAIT),
+            closed => (header.read_ts.since(closed) <= worth_waiting).then_some(worth_waiting + CLOSED_STEP),
         }
     }
 
@@ -156,6 +191,7 @@ impl Router {
         let get = Request::Get { gets: vec![PointGet { key: key.clone(), lock: None }] };
         let Response::Points(mut replies) = self.read_nearby(header, &get)?.ok()? else { return None };
         let reply = replies.pop()?;
+        replica.leader().inspect(|leader| self.note_remote_read(key, replica.range_id(), *leader, true));
         let version = reply.version.map(|(ts, writer)| Version { ts, writer, value: reply.value });
         Some((replica.range_id(), version))
     }
@@ -221,13 +257,8 @@ impl Router {
         }
     }
 
-    /// Whether timestamps are closed ahead of the present at `key`.
-    pub(crate) fn is_closed_ahead(&self, key: &Key) -> bool {
-        self.host.wishes().at(key).closed_ahead
-    }
-
-    /// Whether timestamps are closed ahead of the present in a range that another node leads, so that a write there lands in the future.
-    pub(crate) fn closes_ahead(&self, route: &Route) -> bool {
+    /// Whether `route` leads to a `GLOBAL` table on another node.
+    pub(crate) fn is_remote_global(&self, route: &Route) -> bool {
         !route.is_local() && self.host.wishes().at(&route.span.start).closed_ahead
     }
 
@@ -236,7 +267,7 @@ impl Router {
         self.host.wishes()
     }
 
-    /// Whether `key` belongs to a table that every replica can read.
+    /// Whether `key` belongs to a `GLOBAL` table, or has `global_reads`.
     pub(crate) fn is_global(&self, key: &[u8]) -> bool {
         self.host.wishes().at(key).closed_ahead
     }

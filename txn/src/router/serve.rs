@@ -59,6 +59,10 @@ impl Router {
                 self.encode(DiskReads::of(pin!(span.scope(pin!(answer)))).await)
             }
             Envelope::ClosedTimestamps => postcard::to_stdvec(&self.closed_timestamps()),
+            Envelope::Lead(range) => postcard::to_stdvec(&self.leaseholders.by_id(range).map(|state| self.leaseholders.lead(&state))),
+            Envelope::Leads => postcard::to_stdvec(&self.leads_here()),
+            Envelope::Lags => postcard::to_stdvec(&self.lags_here()),
+            Envelope::ReadCounts { are_recent } => postcard::to_stdvec(&self.counts_here(are_recent)),
             Envelope::PollCommits { after, until } => postcard::to_stdvec(&Box::pin(self.leaseholders.poll_all(after, until)).await),
             Envelope::Call(body) => Ok(self.answer_call(body).await),
             Envelope::GroupRequests { .. } => return Err("a one-way message came as a KV request".into()),
@@ -66,7 +70,7 @@ impl Router {
                 if matches!(batch.request, Request::Scan(_) | Request::Scans { .. }) {
                     heavy::enter().await;
                 }
-                postcard::to_stdvec(&self.load_nearby(&batch.header, &batch.request).await.and_then(Result::ok))
+                postcard::to_stdvec(&self.wait_for_nearby(&batch.header, &batch.request).await.and_then(Result::ok))
             }
             Envelope::Alive(attempts) => postcard::to_stdvec(&attempts.iter().map(|a| self.registry.is_alive(*a)).collect::<Vec<_>>()),
             Envelope::ObjectLocks(body) => object_locks.serve(&body).await,

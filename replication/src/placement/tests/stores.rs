@@ -36,9 +36,9 @@ impl RangeEvents for Quiet {
         Bytes::new()
     }
     fn range_split(&self, _: &Arc<dyn RangeReplica>, _: &Arc<dyn RangeReplica>) {}
-    fn idle(&self, _: RangeId, enter: &mut dyn FnMut()) {
+    fn idle(&self, replica: &dyn RangeReplica) {
         // Nothing is ever evaluated here.
-        enter();
+        replica.enter_idle();
     }
     fn replica_removed(&self, _: RangeId) {}
 }

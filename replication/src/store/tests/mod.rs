@@ -79,8 +79,8 @@ impl RangeEvents for Events {
         let start = right.descriptor().span.start.clone();
         self.watch.rights.lock().entry(right.range_id()).or_insert((start, Timestamp::ZERO));
     }
-    fn idle(&self, _: RangeId, enter: &mut dyn FnMut()) {
-        enter();
+    fn idle(&self, replica: &dyn RangeReplica) {
+        replica.enter_idle();
     }
     fn retire(&self, _: RangeId) -> bool {
         true

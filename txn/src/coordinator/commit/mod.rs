@@ -18,7 +18,8 @@
 //! If all writes lie in one other region, a node there validates and then writes (`delegated`).
 //!
 //! **Ranges that close timestamps ahead of the present** (`leaseholder/ahead`) accept writes only in the future, and that border moves on all the time.
-//! There the intents come first, at whatever timestamp they are given, and the reads are validated at that one.
+//! The commit aims at the lead that their leaseholders have reported (`router/leads`). If that is unknown or beyond the lease, the intents come first, at
+//! whatever timestamp they are given, and the reads are validated at that one.
 //!
 //! **A lost answer** is asked for again: a repeated write recognises its own work (C8). If the commit then fails, the first request is shut out before
 //! the client hears of it (`fence`). Only if nobody answers for too long is the outcome reported as unknown.
@@ -42,7 +43,7 @@ use self::progress::{Cleanup, Progress};
 use super::Txn;
 use crate::api::{KvError, RetryCause};
 use crate::request::{Fate, Reads, Request, Response, Write};
-use crate::router::{Backoff, unexpected};
+use crate::router::{Aim, Backoff, Route, unexpected};
 
 /// How far ahead of the present a commit that was pushed twice aims; doubled with every push.
 const AIM_AHEAD: Duration = Duration::from_millis(4);
@@ -50,6 +51,8 @@ const AIM_AHEAD: Duration = Duration::from_millis(4);
 const SLOW_COMMIT: Duration = Duration::from_millis(10);
 /// How far ahead of the present a pushed commit in another region aims at most.
 const FAR_AIM_MAX: Duration = Duration::from_millis(250);
+/// How far beyond its aim a one-phase commit lets a leaseholder go that closes ahead.
+const AIM_TOLERANCE: Duration = Duration::from_millis(50);
 /// Rounds of staging before the transaction begins again.
 const ROUNDS_MAX: u32 = 60;
 /// Pushes after which a transaction whose reads are all in the range of its writes is no longer committed in one phase.
@@ -105,6 +108,7 @@ impl Txn {
         };
         let mut progress = if bulk.is_some() { Progress::after_bulk_load(writes.len()) } else { Progress::default() };
         let outcome = self.commit_writes(&commit, &mut progress).await;
+        self.gateway.router.note_commit(writes.iter().map(|write| &write.key));
         let written = || Written {
             keys: writes.iter().map(|w| w.key.clone()).collect(),
             many: commit.large,
@@ -232,8 +236,14 @@ impl Txn {
             self.check_session_locks(at)?;
             let router = self.gateway.router.clone();
             let groups = router.group(&writes.iter().map(|w| &w.key).collect::<SmallVec<[&Key; 4]>>()).await?;
-            // A leaseholder elsewhere that closes timestamps ahead would only say so: a trip for nothing.
-            one_phase &= !groups.first().is_some_and(|(route, _)| router.closes_ahead(route));
+            // Intents keep the place that they were given.
+            let aim = groups.iter().filter(|_| !progress.has_intents()).map(|(route, _)| router.aim(route)).max().unwrap_or(Aim::Snapshot);
+            match aim {
+                Aim::Snapshot => {}
+                Aim::At(aim) => at = at.max(self.least_above_closed(aim, &groups, one_phase)),
+                // The leaseholder would only say where it has closed: a trip for nothing.
+                Aim::Unknown => one_phase = false,
+            }
             let (begun, delegate) = (Instant::now(), self.delegate_for(&groups, commit));
             one_phase &= !delegate.is_some_and(|node| may_delegate && self.validation_takes_trip(node, &groups[0].0, at));
             if one_phase && groups.len() == 1 && !progress.has_intents() {
@@ -247,7 +257,7 @@ impl Txn {
                         backoff.pause_at(&router, anchor, what).await?;
                     }
                     // Validated there, it would find that more has been closed meanwhile. Intents keep the place that they are given.
-                    Round::Pushed(to) if self.is_ahead(to) => one_phase = false,
+                    Round::Pushed(to) if aim != Aim::Snapshot || self.is_ahead(to) => one_phase = false,
                     Round::Pushed(to) => {
                         // C9: two transactions that validate each other's writes would chase each other for ever. What a transaction relies on is the schema,
                         // which hardly anybody writes.
@@ -297,6 +307,18 @@ impl Txn {
             }
         }
         Err(RetryCause::PushedTooOften.at(anchor.clone()))
+    }
+
+    /// The timestamp that a round names if its ranges accept writes from `aim` on. A leaseholder that validates all reads itself picks the lowest
+    /// timestamp that it has not closed, which shortens the wait of T3.
+    fn least_above_closed(&mut self, aim: Timestamp, groups: &[(Route, Vec<usize>)], one_phase: bool) -> Timestamp {
+        match groups {
+            [(route, _)] if one_phase && !self.reads.any_outside(&route.span) => {
+                self.renew_relied(aim.plus(AIM_TOLERANCE));
+                aim.min(self.gateway.clock.now().latest)
+            }
+            _ => aim,
+        }
     }
 
     /// A timestamp for a round in another region that is `round_trip` away. It lies above the reads that arrive there before the request does,

@@ -1,17 +1,20 @@
-//! Closed timestamps of quiet ranges.
+//! Closed timestamps that travel outside the log.
 //!
-//! A command carries the closed timestamp of its range, so a range that is written moves on by itself. A quiet range writes nothing, and ten thousand of
-//! them must cost next to nothing. So their closed timestamps travel *by node*, in the liveness exchange.
+//! A command carries the closed timestamp of its range, so a range that is written moves on by itself. A range without writes has no commands, and ten
+//! thousand of them must cost next to nothing. So their closed timestamps travel *by node*, in the liveness exchange.
 //!
 //! ```text
-//!   leader, quiet ──join──▶ Feed ──delta: ranges that joined or left, closed timestamps by group──▶ Inlet ◀── replica: closed?
-//!   leader, stirs ──leave─▶      ◀──────────── how far the receiver has got (sequence) ────────────
+//!   leader, no writes ──join──▶ Feed ──delta: ranges that joined or left, closed timestamps by group──▶ Inlet ◀── replica: closed?
+//!   leader, a write ──leave───▶      ◀──────────── how far the receiver has got (sequence) ────────────
 //! ```
-//! A range **joins** the feed of its leader's node when it goes quiet. At that moment its last entry is applied and nothing is being evaluated; the
-//! transactional layer says so under the lock that evaluation takes (`RangeEvents::idle`). The feed notes the index of that entry.
+//! **(A4) A range is in the feed only while none of its writes is being evaluated or waits to be applied.** The transactional layer says so under the lock
+//! that evaluation takes (`RangeReplica::enter_idle`), and the feed notes the applied index. An ordinary range joins when it goes quiet. One that closes at
+//! the present or ahead joins after each write.
 //!
 //! A range **leaves** before anything is evaluated again. What is evaluated then is written above everything that was published for it until that moment
 //! (`RangeReplica::leave_idle`). Joining, leaving and publishing share one lock.
+//!
+//! **(A5) The feed closes timestamps only within the lease.** The only voter of a range has no promises, so it closes nothing ahead of its clock.
 //!
 //! **Why a follower may believe it.** Say `C` was published for range `r` at index `i`, and a replica has applied `i` or more. Then all writes of `r` at
 //! or below `C` are among the entries up to `i`:
@@ -26,22 +29,29 @@
 //! **A replica's closed timestamp never decreases.** It keeps the last published one when its range leaves, and passes it on in a split
 //! and in a snapshot. Otherwise stale reads would go back to before the range's last write until the range is quiet again.
 //!
-//! **Groups.** The end of a lease is the quorum-minimum of its voters' promises in the epochs that were acknowledged. Ranges whose leases rest on the
-//! same promises form a group, and one timestamp a group is computed and sent. A range whose voters begin a new epoch stirs, and joins the new group.
+//! **Groups.** The end of a lease is the quorum-minimum of its voters' promises in the epochs that were acknowledged. Ranges with the same
+//! promises and the same [`lead`] form a group, and one timestamp a group is computed and sent. A range whose lease or setting changes moves to another one.
 //!
 //! **Deltas.** Messages are lost. So each delta begins at what the receiver last said that it has, and can be repeated. The receiver takes only deltas
 //! that begin at or before its own position and do not end before it. A receiver that restarted is sent everything. A delta that is cut short by its
 //! limit carries no timestamps.
 
+pub(crate) mod lead;
+
 use std::collections::BTreeMap;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use meridian_clock::controls::Control;
 use meridian_clock::{ClockInterval, Timestamp};
 use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
+use self::lead::{Delays, PRESENT_LAG, ahead_target};
 use crate::api::{NodeId, RangeId};
+use crate::span_config::Closing;
 
 /// Changes in one delta. What is beyond goes with the next message.
 const CHANGES_MAX: usize = 4096;
@@ -51,6 +61,20 @@ pub(crate) type Group = u32;
 
 /// The promises that a lease rests on: the voters other than the leader, and the epochs they acknowledged.
 pub(crate) type Basis = SmallVec<[(NodeId, u64); 4]>;
+
+/// The nodes of the other replicas of a range.
+pub(crate) type Followers = SmallVec<[NodeId; 4]>;
+
+/// What decides the closed timestamp of a range in the feed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Terms {
+    pub basis: Basis,
+    pub followers: Followers,
+    pub closing: Closing,
+}
+
+/// The terms that the ranges of a group share. Only a lead depends on the followers.
+type GroupKey = (Basis, Closing, Followers);
 
 /// One step of what a node publishes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -71,7 +95,7 @@ pub(crate) struct Delta {
 
 #[derive(Debug)]
 struct GroupState {
-    basis: Basis,
+    key: GroupKey,
     closed: Timestamp,
     ranges: usize,
 }
@@ -80,7 +104,7 @@ struct GroupState {
 struct Member {
     group: Group,
     index: u64,
-    followers: SmallVec<[NodeId; 4]>,
+    terms: Terms,
 }
 
 /// What one receiver is told.
@@ -139,55 +163,45 @@ impl Outlet {
 #[derive(Debug, Default)]
 struct FeedState {
     groups: BTreeMap<Group, GroupState>,
-    by_basis: BTreeMap<Basis, Group>,
+    by_key: BTreeMap<GroupKey, Group>,
     next_group: Group,
     streams: u64,
     members: BTreeMap<RangeId, Member>,
     outlets: BTreeMap<NodeId, Outlet>,
 }
 
-/// What a node publishes for the quiet ranges that it leads.
+/// What a node publishes for the ranges that it leads.
+///
+/// Whenever a range leaves a group, the feed raises that range's `published` to the group's timestamp. It does so under its lock, so a writer that
+/// finds its range gone also finds that timestamp.
 #[derive(Debug, Default)]
 pub(crate) struct Feed {
     state: Mutex<FeedState>,
 }
 
 impl Feed {
-    /// `range` has gone quiet with everything up to `index` applied by its leader. Answers what was published for it if it was in already.
-    pub(crate) fn join(&self, range: RangeId, index: u64, basis: Basis, followers: SmallVec<[NodeId; 4]>) -> Timestamp {
+    /// No write of `range` is in flight, and its leader has applied `index`. Without `terms` it does not join. They are read under the feed's lock, so
+    /// no [`Feed::change_terms`] is missed.
+    pub(crate) fn join(&self, range: RangeId, index: u64, terms: impl FnOnce() -> Option<Terms>, published: &AtomicU64) {
         let mut state = self.state.lock();
-        let published = state.leave(range);
-        let group = match state.by_basis.get(&basis) {
-            Some(group) => *group,
-            None => {
-                state.next_group += 1;
-                let group = state.next_group;
-                state.by_basis.insert(basis.clone(), group);
-                state.groups.insert(group, GroupState { basis, closed: Timestamp::ZERO, ranges: 0 });
-                group
-            }
-        };
-        if let Some(joined) = state.groups.get_mut(&group) {
-            joined.ranges += 1;
+        if let Some(terms) = terms() {
+            state.join(range, index, terms, published);
         }
-        for node in &followers {
-            state.outlets.entry(*node).or_default().join(range, group);
-        }
-        state.members.insert(range, Member { group, index, followers });
-        published
     }
 
-    /// `range` is about to stir. Answers up to where it was published as closed: never more from here on.
-    pub(crate) fn leave(&self, range: RangeId) -> Timestamp {
-        self.state.lock().leave(range)
+    /// If `range` is in the feed, it gets other terms, or leaves without any.
+    pub(crate) fn change_terms(&self, range: RangeId, terms: impl FnOnce() -> Option<Terms>, published: &AtomicU64) {
+        let mut state = self.state.lock();
+        let Some(index) = state.members.get(&range).map(|member| member.index) else { return };
+        match terms() {
+            Some(terms) => state.join(range, index, terms, published),
+            None => state.leave(range, published),
+        }
     }
 
-    /// Moves every group up to `lag` before now, as far as its leases reach.
-    pub(crate) fn advance(&self, now: ClockInterval, lag: Duration, lease_end: impl Fn(&Basis) -> Timestamp) {
-        let target = now.earliest.minus(lag);
-        for group in self.state.lock().groups.values_mut() {
-            group.closed = group.closed.max(target.min(lease_end(&group.basis).prev()));
-        }
+    /// Nothing more is published for `range`.
+    pub(crate) fn leave(&self, range: RangeId, published: &AtomicU64) {
+        self.state.lock().leave(range, published);
     }
 
     /// What to tell `to`, which is in its `incarnation` and has everything of a stream up to some sequence.
@@ -229,39 +243,85 @@ impl Feed {
 }
 
 impl FeedState {
-    fn leave(&mut self, range: RangeId) -> Timestamp {
-        let Some(member) = self.members.remove(&range) else { return Timestamp::ZERO };
-        for node in &member.followers {
+    fn join(&mut self, range: RangeId, index: u64, terms: Terms, published: &AtomicU64) {
+        if self.members.get(&range).is_some_and(|member| member.index == index && member.terms == terms) {
+            return;
+        }
+        self.leave(range, published);
+        let readers = if terms.closing == Closing::Ahead { terms.followers.clone() } else { Followers::new() };
+        let key = (terms.basis.clone(), terms.closing, readers);
+        let group = *self.by_key.entry(key.clone()).or_insert_with(|| {
+            self.next_group += 1;
+            self.next_group
+        });
+        self.groups.entry(group).or_insert(GroupState { key, closed: Timestamp::ZERO, ranges: 0 }).ranges += 1;
+        for node in &terms.followers {
+            self.outlets.entry(*node).or_default().join(range, group);
+        }
+        self.members.insert(range, Member { group, index, terms });
+    }
+
+    fn leave(&mut self, range: RangeId, published: &AtomicU64) {
+        let Some(member) = self.members.remove(&range) else { return };
+        for node in &member.terms.followers {
             if let Some(outlet) = self.outlets.get_mut(node) {
                 outlet.leave(range, member.group);
             }
         }
-        let Some(group) = self.groups.get_mut(&member.group) else { return Timestamp::ZERO };
-        let closed = group.closed;
+        let Some(group) = self.groups.get_mut(&member.group) else { return };
+        published.fetch_max(group.closed.as_raw(), Ordering::SeqCst);
         group.ranges -= 1;
         if group.ranges == 0 {
-            self.by_basis.remove(&group.basis);
+            self.by_key.remove(&group.key);
             self.groups.remove(&member.group);
         }
-        closed
     }
 
     /// The receiver is a new process, which knows nothing.
     fn begin_anew(&mut self, to: NodeId, incarnation: u64) {
         self.streams += 1;
         let mut outlet = Outlet { incarnation, stream: self.streams, ..Outlet::default() };
-        for (range, member) in self.members.iter().filter(|(_, m)| m.followers.contains(&to)) {
+        for (range, member) in self.members.iter().filter(|(_, m)| m.terms.followers.contains(&to)) {
             outlet.join(*range, member.group);
         }
         self.outlets.insert(to, outlet);
     }
 }
 
-/// Both sides.
+/// Both sides, and what a lead is computed from.
 #[derive(Debug, Default)]
 pub(crate) struct Closed {
     pub feed: Feed,
     pub inlet: Inlet,
+    pub delays: Delays,
+    /// Between two updates of the feed.
+    pub interval: Duration,
+    /// The longest lead. The transactional layer sets it.
+    pub lead_max: OnceLock<Duration>,
+}
+
+impl Closed {
+    /// Moves every group on, as far as its leases reach. `lag`: how far ordinary ranges trail the clock.
+    pub(crate) fn advance(&self, now: ClockInterval, lag: Duration, lease_end: impl Fn(&Basis) -> Timestamp) {
+        let lead_max = self.lead_max.get().copied().unwrap_or_default();
+        for GroupState { key: (basis, closing, readers), closed, .. } in self.feed.state.lock().groups.values_mut() {
+            let target = match closing {
+                Closing::Behind | Closing::OnDemand => now.earliest.minus(lag),
+                Closing::Present => now.earliest.minus(PRESENT_LAG),
+                Closing::Ahead => {
+                    let voters: Followers = basis.iter().map(|(node, _)| *node).collect();
+                    let leads = self.delays.leads(&voters, readers, self.interval);
+                    ahead_target(now, leads.iter().map(|(_, lead)| *lead).max().unwrap_or_default(), lead_max)
+                }
+            };
+            let limit = match basis.is_empty() {
+                _ if *closing == Closing::Ahead && Control::FeedWithinLease.is_off() => Timestamp::MAX,
+                true => now.earliest,
+                false => lease_end(basis).prev(),
+            };
+            *closed = (*closed).max(target.min(limit));
+        }
+    }
 }
 
 /// What one other node publishes, as far as it arrived.
@@ -274,7 +334,7 @@ struct Source {
     ranges: BTreeMap<RangeId, (u64, Group)>,
 }
 
-/// What a node knows of the quiet ranges that others lead.
+/// What a node knows of the ranges that others lead.
 #[derive(Debug, Default)]
 pub(crate) struct Inlet {
     sources: RwLock<BTreeMap<NodeId, Source>>,
@@ -385,12 +445,16 @@ mod tests {
                 match step {
                     Step::Join(range) => {
                         index += 1;
-                        feed.join(RangeId(range), index, Basis::from_slice(&[(NodeId(2), range % 2)]), followers.clone());
+                        let basis = Basis::from_slice(&[(NodeId(2), range % 2)]);
+                        let terms = Terms { basis, followers: followers.clone(), closing: Closing::Behind };
+                        feed.join(RangeId(range), index, || Some(terms), &AtomicU64::new(0));
                         inside.insert(range, index);
                     }
                     Step::Leave(range) => {
-                        let closed = feed.leave(RangeId(range));
-                        prop_assert!(inside.remove(&range).is_some() || closed == Timestamp::ZERO);
+                        let (before, kept) = (feed.closed(RangeId(range)), AtomicU64::new(0));
+                        feed.leave(RangeId(range), &kept);
+                        prop_assert_eq!(kept.into_inner(), before.as_raw());
+                        prop_assert!(inside.remove(&range).is_some() || before == Timestamp::ZERO);
                     }
                     Step::Advance => {
                         clock += 1;
