@@ -20,6 +20,8 @@ use crate::request::Envelope;
 pub struct SpanReads {
     /// The keys of one span config.
     pub span: Span,
+    /// The region that is to lead it.
+    pub home: Option<String>,
     /// What its ranges are to do.
     pub closing: Closing,
     /// The longest lead of those of its ranges that close ahead now.
@@ -79,7 +81,8 @@ impl Router {
                 let span = Span::new(start.clone(), config.end.clone());
                 let overlapping = leads.range(..span.end.clone()).rev().take_while(|(_, (end, _))| end > start);
                 let lead = overlapping.map(|(_, (_, lead))| *lead).max();
-                SpanReads { span, closing: config.closing(), lead, counts: counts.get(start).copied().unwrap_or_default() }
+                let home = config.leases.iter().flatten().find(|wanted| wanted.tier == "region").map(|wanted| wanted.value.clone());
+                SpanReads { span, home, closing: config.closing(), lead, counts: counts.get(start).copied().unwrap_or_default() }
             })
             .collect()
     }

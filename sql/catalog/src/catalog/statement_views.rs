@@ -1,6 +1,6 @@
-//! The views of statement statistics and of jobs, which PostgreSQL's `pg_catalog` does not have.
+//! The views of statement statistics, jobs and local reads, which PostgreSQL's `pg_catalog` does not have.
 //!
-//! `meridian_statement_statistics` and `meridian_jobs` exist in every database. The two views of the extension `pg_stat_statements` exist only in a database that has
+//! The `meridian_` views exist in every database. The two views of the extension `pg_stat_statements` exist only in a database that has
 //! created it, so they never hide a user's relation of the same name elsewhere. They belong to `pg_catalog`, and are also found in the extension's schema.
 
 use std::sync::LazyLock;

@@ -60,6 +60,10 @@ impl SystemExtras for Extras {
         super::logical_replication::subscription_status(&self.kv, &self.jobs, subscription).await
     }
 
+    async fn local_reads(&self, catalog: &CatalogSnapshot, database: Oid) -> Vec<Vec<Datum>> {
+        super::local_reads_view::rows(&self.kv, catalog, database).await
+    }
+
     async fn jobs(&self, catalog: &CatalogSnapshot, rights: &Rights<'_>) -> Result<Vec<Vec<Datum>>> {
         super::job_control::rows(&self.jobs, catalog, rights).await
     }

@@ -220,6 +220,10 @@ pub trait SystemExtras: Send + Sync {
     async fn jobs(&self, _catalog: &CatalogSnapshot, _rights: &Rights<'_>) -> Result<Vec<Vec<Datum>>> {
         Ok(vec![])
     }
+    /// The rows of `meridian_local_reads` in a database.
+    async fn local_reads(&self, _catalog: &CatalogSnapshot, _database: Oid) -> Vec<Vec<Datum>> {
+        vec![]
+    }
     /// The replication slots of the cluster.
     async fn replication_slots(&self, _catalog: &CatalogSnapshot) -> Result<Vec<SlotStatus>> {
         Ok(vec![])

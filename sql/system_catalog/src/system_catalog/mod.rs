@@ -241,6 +241,7 @@ impl SystemCatalog {
             "pg_stat_gssapi" => return Ok(activity::gssapi(&cx).await),
             "pg_stat_ssl" => return activity::ssl(&cx).await,
             "meridian_jobs" => return self.extras.jobs(catalog, &cx.rights()).await,
+            "meridian_local_reads" => return Ok(self.extras.local_reads(catalog, cx.view.database).await),
             "pg_config" => return Ok(build_config::rows()),
             "pg_stat_activity" => return Ok(activity::sessions(&cx).await),
             "pg_sequence_state" => return classes::sequence_states(&cx).await,
