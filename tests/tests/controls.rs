@@ -37,7 +37,9 @@ recorded_seeds! {
         RowHandover, DelegatedValidation, RowsFollowParent, KeyClaims, GlobalParentLocks, AbsentKeyValidation, JobFence, LayerCoverage,
         UndecidedEntries, LeafSnapshot, LeafReads, LeafOwnWrites, FragmentRetry, FlushBeforeIngest, IngestTimestamp, IngestedReads,
         IngestedDuplicates, StorageOwner, PageUnchanged, PageFence, ExchangeEnd, OverlaidRows, FastPathLocks, RelayedTimestamp,
-        LeaseRelays, StatusOverlay, Copysets, UnsentCounts, LeaseProbes, KeyWriters, IndexCompanions, DetachedAnchors
+        LeaseRelays, StatusOverlay, Copysets, UnsentCounts, LeaseProbes, KeyWriters, IndexCompanions, DetachedAnchors,
+        CatalogFloor, RegionReply, CurrentLag, LockFloor, NotificationLag,
+        CounterFollowing, StaleRaises, CompleteLookups
     ]
     start_at_latest: StartAtLatest, 2;
     read_intents: ReadIntents, 1;
@@ -69,6 +71,8 @@ recorded_seeds! {
     log_damage: LogDamage, 2;
     counter_row: CounterRow, 1;
     closed_stays: ClosedStays, 41;
+    feed_after_writes: FeedAfterWrites, 1;
+    feed_within_lease: FeedWithinLease, 1;
     merge_together: MergeTogether, 1;
     disk_failover: DiskFailover, 1;
     unbroken_locks: UnbrokenLocks, 2;
@@ -168,6 +172,15 @@ fn cases() -> Vec<Case> {
         case(Control::ClosedStays, |o| {
             // A replica that is cut off goes on answering by what it has heard, while the lease moves among the others.
             (o.ahead, o.faults) = (true, Some(vec![Fault::Isolate, Fault::LeaseStorm]));
+            (o.clients, o.keys, o.millis) = (Some(5), Some(2), Some(25_000));
+        }),
+        case(Control::FeedAfterWrites, |o| {
+            (o.local_reads, o.faults) = (true, Some(vec![Fault::Slow, Fault::DiskStall]));
+            (o.keys, o.millis) = (Some(4), Some(12_000));
+        }),
+        case(Control::FeedWithinLease, |o| {
+            // A slow link lengthens the lead beyond the lease, and the next leader has not heard all that its followers have.
+            (o.local_reads, o.faults) = (true, Some(vec![Fault::Slow, Fault::Partition, Fault::OneWay]));
             (o.clients, o.keys, o.millis) = (Some(5), Some(2), Some(25_000));
         }),
         case(Control::MergeTogether, |o| {

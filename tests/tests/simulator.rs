@@ -103,6 +103,13 @@ fn replicas_answer_where_timestamps_are_closed_ahead() {
     all_right((1..=12).map(|seed| Plan::with(seed, overrides.clone())).collect());
 }
 
+/// The same while those ranges change between all modes of `local_reads`.
+#[test]
+fn replicas_answer_while_local_reads_change() {
+    let overrides = Overrides { local_reads: true, ..Overrides::default() };
+    all_right((1..=12).map(|seed| Plan::with(seed, overrides.clone())).collect());
+}
+
 /// Transactions that spill their writes and locks after a few rows, with key-value clients and with SQL sessions.
 #[test]
 fn transactions_spill() {

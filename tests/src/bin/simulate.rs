@@ -32,7 +32,7 @@ simulate [--seeds N] [--first S] [--threads T] [--until-found] [--no-shrink] [--
 simulate --seed S [--log FILTER] [--trace]
     one seed, with its story
 Instead of what the seed says: --nodes N  --clients N  --keys N  --millis N  --slow SHARE  --ttl MILLIS  --faults A,B|none  --strikes 1,2|none
-    --clock-error MILLIS  --narrow  --early  --counters  --wishes  --ahead  --spill  --changes  --evict  --cold
+    --clock-error MILLIS  --narrow  --early  --counters  --wishes  --ahead  --local-reads  --spill  --changes  --evict  --cold
 With one long outage on 3, 5 or 9 nodes, during which clients must commit: --availability [--outage nodes|region|link|pause] [--ranges N]
 With SQL sessions instead of key-value clients: --sql [--scenarios A,B] [--level rc|rr|ser] [--low-thresholds]
 With the mechanisms of large clusters on a few nodes (debug builds): --large-cluster
@@ -99,6 +99,7 @@ fn options() -> anyhow::Result<Option<Options>> {
             "--counters" => plan.counters = true,
             "--wishes" => plan.wishes = true,
             "--ahead" => plan.ahead = true,
+            "--local-reads" => plan.local_reads = true,
             "--spill" => plan.spill = true,
             "--changes" => plan.changes = true,
             "--cold" => plan.cold = true,
@@ -117,13 +118,13 @@ fn options() -> anyhow::Result<Option<Options>> {
             other => anyhow::bail!("unknown option {other}\n{HELP}"),
         }
     }
-    let Overrides { sql, scenarios, level, low_thresholds, large_cluster, counters, wishes, ahead, changes, .. } = &options.overrides;
+    let Overrides { sql, scenarios, level, low_thresholds, large_cluster, counters, wishes, ahead, local_reads, changes, .. } = &options.overrides;
     anyhow::ensure!(*sql || (scenarios.is_none() && level.is_none()), "--scenarios and --level need --sql");
     anyhow::ensure!(!*low_thresholds || *sql && cfg!(debug_assertions), "--low-thresholds needs --sql and a debug build");
     anyhow::ensure!(!*large_cluster || cfg!(debug_assertions), "--large-cluster needs a debug build");
     anyhow::ensure!(
-        !(*sql && (*counters || *wishes || *ahead || *changes)),
-        "--counters, --wishes, --ahead and --changes are for key-value clients"
+        !(*sql && (*counters || *wishes || *ahead || *local_reads || *changes)),
+        "--counters, --wishes, --ahead, --local-reads and --changes are for key-value clients"
     );
     let Overrides { availability, outage, ranges, faults, nodes, .. } = &options.overrides;
     anyhow::ensure!(*availability || (outage.is_none() && ranges.is_none()), "--outage and --ranges need --availability");

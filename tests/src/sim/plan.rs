@@ -296,6 +296,8 @@ pub struct Overrides {
     pub wishes: bool,
     /// With ranges that close timestamps ahead, and clients that take what they know for granted.
     pub ahead: bool,
+    /// As `ahead`, and the `local_reads` of those ranges keeps changing.
+    pub local_reads: bool,
     /// With transactions that spill their writes and locks after a few rows.
     pub spill: bool,
     /// A client polls for changes, and another ingests rows.
@@ -371,6 +373,9 @@ impl fmt::Display for Overrides {
         }
         if self.ahead {
             write!(f, " --ahead")?;
+        }
+        if self.local_reads {
+            write!(f, " --local-reads")?;
         }
         if self.spill {
             write!(f, " --spill")?;
@@ -511,7 +516,7 @@ impl Plan {
         if ttl.is_some() && slow_share == 0.0 {
             slow_share = 0.1;
         }
-        let (ahead, closed_lead) = if overrides.ahead { ahead(seed) } else { (Vec::new(), Duration::ZERO) };
+        let (ahead, closed_lead) = if overrides.ahead || overrides.local_reads { ahead(seed) } else { (Vec::new(), Duration::ZERO) };
         Plan {
             seed,
             nodes,
