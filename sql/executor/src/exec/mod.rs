@@ -194,11 +194,13 @@ struct Operators {
 }
 
 /// Begins to run a plan. Nothing happens until the first `next`.
+#[cfg(test)]
 pub(crate) fn open(plan: &Arc<Plan>) -> Execution {
     open_with(plan, false)
 }
 
 /// Begins to run a plan, keeping figures of every node for `EXPLAIN ANALYZE` if `analyze`.
+#[cfg(test)]
 pub(crate) fn open_with(plan: &Arc<Plan>, analyze: bool) -> Execution {
     open_compiled(&Arc::new(CompiledPlan::for_operators(plan)), analyze)
 }

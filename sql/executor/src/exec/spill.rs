@@ -190,10 +190,6 @@ impl SpillWriter {
         }
         Ok(())
     }
-    /// Rows so far.
-    pub fn rows(&self) -> u64 {
-        self.rows
-    }
     fn flush_frame(&mut self) -> Result<()> {
         if self.frame_rows == 0 {
             return Ok(());
@@ -374,10 +370,12 @@ impl RowStore {
         }
     }
     /// The batches in memory and the reader's position, for readers that keep their own cursor.
+    #[cfg(test)]
     pub(crate) fn batch(&self, index: usize) -> Option<&RowBatch> {
         self.memory.get(index)
     }
     /// Whether everything is in memory.
+    #[cfg(test)]
     pub(crate) fn in_memory(&self) -> bool {
         self.overflow.is_none() && self.reader.is_none()
     }
@@ -410,6 +408,7 @@ impl BatchLog {
         self.slots.len()
     }
     /// Whether there is none.
+    #[cfg(test)]
     pub(crate) fn is_empty(&self) -> bool {
         self.slots.is_empty()
     }

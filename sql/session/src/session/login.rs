@@ -8,6 +8,7 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::rights::Members;
 
 /// The role whose members see what superusers see of the cluster's doings.
+#[cfg(test)]
 const MONITOR: &str = "pg_monitor";
 
 /// A role that may log in.
@@ -23,6 +24,7 @@ pub struct Login {
 
 impl Login {
     /// Whether it may see data, statements and keys of everybody on the pages for operators.
+    #[cfg(test)]
     pub(crate) fn may_monitor(&self) -> bool {
         self.superuser || self.roles.contains(MONITOR)
     }

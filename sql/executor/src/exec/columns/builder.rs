@@ -38,11 +38,13 @@ enum Form {
 
 impl Builder {
     /// Rows so far.
+    #[cfg(test)]
     pub(crate) fn len(&self) -> usize {
         self.rows
     }
 
     /// Whether there is none.
+    #[cfg(test)]
     pub(crate) fn is_empty(&self) -> bool {
         self.rows == 0
     }

@@ -141,11 +141,6 @@ impl Strings {
         self.ends.len()
     }
 
-    /// Whether there is none.
-    pub(crate) fn is_empty(&self) -> bool {
-        self.ends.is_empty()
-    }
-
     /// Memory that they take.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes.capacity() + 4 * self.ends.capacity()
@@ -247,11 +242,6 @@ impl Column {
             Values::Coded { codes, .. } => codes.len(),
             Values::Datums(datums) => datums.len(),
         }
-    }
-
-    /// Whether there is none.
-    pub(crate) fn is_empty(&self) -> bool {
-        self.len() == 0
     }
 
     /// Whether a row is NULL, where the values do not say so themselves.

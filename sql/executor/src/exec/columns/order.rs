@@ -46,6 +46,7 @@ impl Sorting {
     }
 
     /// Whether there is no row.
+    #[cfg(test)]
     pub fn is_empty(&self) -> bool {
         self.batches.is_empty()
     }

@@ -526,6 +526,7 @@ impl TableWriter {
     }
 
     /// Removes the entries of a row, in a table without a unique index that is being built.
+    #[cfg(test)]
     pub(crate) fn remove(&self, entries: Vec<Entry>, cx: &mut ExecContext<'_>) -> Result<()> {
         entries.into_iter().try_for_each(|entry| cx.delete(entry.key))
     }

@@ -245,6 +245,7 @@ impl DeferredChecks {
         self.checks.len()
     }
     /// Forgets everything: the transaction is over.
+    #[cfg(test)]
     pub(crate) fn clear(&mut self) {
         *self = DeferredChecks::default();
     }

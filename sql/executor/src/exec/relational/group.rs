@@ -281,6 +281,7 @@ impl Groups {
         self.keys.len()
     }
     /// Whether there is none.
+    #[cfg(test)]
     pub fn is_empty(&self) -> bool {
         self.keys.is_empty()
     }

@@ -60,6 +60,7 @@ pub struct Changes(Mutex<FxHashMap<Oid, Written>>);
 
 impl Changes {
     /// A statement has written rows.
+    #[cfg(test)]
     pub(crate) fn of_statement(&self, plan: &Plan, rows: u64) {
         if let Some((table, sign)) = written(plan) {
             self.count(table, Written { rows, growth: sign * rows.cast_signed() });
@@ -176,6 +177,7 @@ pub(super) fn settings_of(catalog: &CatalogSnapshot, database: Oid) -> Settings 
 }
 
 /// Analyzes the tables that this gateway writes, for as long as the future lives. [`super::start`] includes it.
+#[cfg(test)]
 pub(crate) async fn run(database: &Arc<Database>) {
     let tasks = OwnedTasks::default();
     serve_jobs(database, &tasks.0, &[JobKind::Analyze]);

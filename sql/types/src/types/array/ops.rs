@@ -1,6 +1,6 @@
 //! Operations on arrays, as plain methods for operators and functions.
 
-use super::{MAX_DIMENSIONS, MAX_ELEMENTS, too_large};
+use super::{MAX_DIMENSIONS, too_large};
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::{Array, Datum, compare_typed, limits};
 
