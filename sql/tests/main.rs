@@ -25,6 +25,8 @@ mod placed_locks;
 mod plan_fuzz;
 mod plans;
 mod race_script;
+mod region_lag;
+mod regional_keys;
 mod regions;
 mod reported_settings;
 mod rights;

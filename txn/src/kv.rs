@@ -321,6 +321,11 @@ impl Kv {
         self.gateway.object_locks.cached(at)
     }
 
+    /// The same, and a timestamp from which on the key has had that value.
+    pub fn watched_since(&self, at: Timestamp) -> Option<(Bytes, Timestamp)> {
+        self.gateway.object_locks.cached_since(at)
+    }
+
     /// Begins a transaction that only scans, on behalf of one at any node ([`Txn::leaf_state`]).
     pub fn begin_leaf(&self, state: &[u8]) -> Result<Box<Txn>, KvError> {
         Ok(Box::new(Txn::begin_leaf(self.gateway.clone(), state)?))
@@ -370,6 +375,11 @@ impl Kv {
     /// `now().latest` of this gateway's clock: what `AS OF SYSTEM TIME` may not exceed.
     pub fn now(&self) -> Timestamp {
         self.gateway.clock.now().latest
+    }
+
+    /// `now().earliest` of this gateway's clock: every clock of the cluster has reached it.
+    pub fn earliest(&self) -> Timestamp {
+        self.gateway.clock.now().earliest
     }
 
     /// The time of day that people are shown (`now()`): that of the gateway's host. Timestamps may differ from it while the host's clock is wrong.

@@ -151,6 +151,16 @@ impl Client {
         Ok(answer.rows)
     }
 
+    /// Waits as an idle client does, and returns the payload of the next notification.
+    pub async fn notification(&mut self) -> String {
+        loop {
+            if let Some(notification) = self.0.take_notifications().next() {
+                return notification.payload;
+            }
+            self.0.notified().await;
+        }
+    }
+
     /// The settings that the next `ParameterStatus` messages would report.
     pub fn reported(&mut self) -> Vec<(String, String)> {
         self.0.untold_parameters()

@@ -119,11 +119,16 @@ impl Inbox {
         self.state.lock().remaining
     }
 
-    /// The next notification, if there is one.
-    pub fn take(&self) -> Option<Notification> {
+    /// The commit timestamp of the next notification.
+    pub fn next_commit(&self) -> Option<Timestamp> {
+        self.state.lock().queue.front().map(|(delivery, _)| delivery.committed)
+    }
+
+    /// The next notification, if there is one and it has committed at or below `until`.
+    pub fn take(&self, until: Timestamp) -> Option<Notification> {
         let state = &mut *self.state.lock();
         loop {
-            let (delivery, _) = state.queue.front()?;
+            let (delivery, _) = state.queue.front().filter(|(delivery, _)| delivery.committed <= until)?;
             let is_wanted = |next: &&Notification| state.channels.get(&next.channel).is_some_and(|since| *since < delivery.committed);
             let wanted = delivery.notifications.get(state.taken).filter(is_wanted).cloned();
             (state.taken, state.remaining) = (state.taken + 1, state.remaining.saturating_sub(1));

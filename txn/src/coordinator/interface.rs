@@ -29,13 +29,18 @@ impl Txn {
 
     /// Starts a statement: reads see all that was written before it. READ COMMITTED takes a fresh snapshot here.
     pub fn begin_statement(&mut self) {
+        self.start_statement(|txn| txn.statement_snapshot());
+    }
+
+    pub(super) fn start_statement(&mut self, snapshot: impl FnOnce(&mut Txn) -> Timestamp) {
         (self.glances, self.insists, self.unbroken_locks, self.present) = (false, false, false, None);
         self.prefetched = None;
         self.continued_under_locks |= !self.locked.is_empty();
         self.buffer.begin_statement();
         self.statement = self.statement.wrapping_add(1);
         if self.options.isolation == Isolation::ReadCommitted && self.options.as_of.is_none() {
-            self.read_at(self.statement_snapshot());
+            let at = snapshot(self);
+            self.read_at(at);
             self.reads.forget_plain();
             self.forget_overlaid_rows();
         }
@@ -43,9 +48,14 @@ impl Txn {
 
     /// Takes the snapshot now instead of at the start of the transaction. The caller must not have returned any read result yet.
     pub fn look_now(&mut self) {
+        self.replace_snapshot(|txn| snapshot(&txn.gateway.clock).max(txn.seen));
+    }
+
+    pub(super) fn replace_snapshot(&mut self, snapshot: impl FnOnce(&mut Txn) -> Timestamp) {
         if self.options.as_of.is_none() {
             self.snapshot_reads = SnapshotReads::default();
-            self.read_at(snapshot(&self.gateway.clock).max(self.seen));
+            let at = snapshot(self);
+            self.read_at(at);
             self.reads.forget_plain();
         }
     }
@@ -726,6 +736,7 @@ impl Txn {
         // C1: a new attempt, a new L. What the earlier attempts saw still counts for the answer (C10).
         self.attempt = next_attempt(&self.gateway, self.started);
         self.read_ts = self.options.as_of.unwrap_or(now);
+        self.newest_snapshot = self.newest_snapshot.max(now);
         self.open = Some(self.gateway.protection.open(self.read_ts, now));
         self.restarts += 1;
         if self.forced_lock().is_some() {

@@ -34,6 +34,7 @@
 //! | `object_locks` | the gateway's lease, and locks on tables |
 //! | `notifications` | messages from committing transactions to listeners on any node |
 //! | `transaction_ids` | the IDs of transactions, and which of them a snapshot sees |
+//! | `lagged_snapshots` | snapshots slightly in the past, for `local_reads = regional` |
 //! | `snapshot_reads` | moves a snapshot whose reads the commit does not validate |
 
 mod absent_keys;
@@ -54,6 +55,7 @@ mod forwarding;
 mod held_snapshots;
 mod ingest;
 mod interface;
+mod lagged_snapshots;
 mod leaf;
 mod new_storage;
 pub(crate) mod notifications;
@@ -200,6 +202,8 @@ pub struct Txn {
     /// Such a statement has read rows that it did not lock by key. What it read may rest on the earlier locks (R1).
     read_under_locks: bool,
     read_ts: Timestamp,
+    /// The newest snapshot that it has moved to, in any attempt. A lagged snapshot stays at or above it.
+    newest_snapshot: Timestamp,
     /// Tells the garbage collector that the transaction reads at `read_ts`, until it is over.
     open: Option<Open>,
     held_snapshots: held_snapshots::HeldSnapshots,
@@ -288,6 +292,7 @@ meridian_clock::impl_auto_traits!(Send, Sync for Txn {
     new_storage, packed, contended, absent_at, far_delay, statement, snapshot_ended, background, lease_epoch, id, guesses, guessed,
     probe, origin, only_reads, glances, pinned, insists, present, long_reads, locked, live, seen, hint, unbroken_locks, lock_log,
     lock_requested, previous_holders, has_lock_closed_ahead, commit_floor, session_locks, state, stats, earlier_contention, touched,
+    newest_snapshot,
 });
 
 impl Txn {
@@ -302,6 +307,7 @@ impl Txn {
     fn new(gateway: Arc<Gateway>, options: TxnOptions, attempt: AttemptId, now: Timestamp, open: Option<Open>) -> Self {
         Txn {
             read_ts: options.as_of.unwrap_or(now),
+            newest_snapshot: Timestamp::ZERO,
             state: if open.is_some() { State::Open } else { State::Done },
             open,
             held_snapshots: Default::default(),
@@ -368,6 +374,10 @@ impl Txn {
 
     /// A snapshot of the present. T3: what an earlier statement has seen, it has too.
     fn statement_snapshot(&self) -> Timestamp {
+        self.above_locks_and_reads(snapshot(&self.gateway.clock))
+    }
+
+    fn above_locks_and_reads(&self, at: Timestamp) -> Timestamp {
         let previous_holders = if Control::SnapshotAfterLock.is_off() { Timestamp::ZERO } else { self.previous_holders };
         snapshot(&self.gateway.clock).max(self.seen).max(previous_holders)
     }
@@ -420,6 +430,7 @@ impl Txn {
 
     fn read_at(&mut self, at: Timestamp) {
         self.read_ts = at;
+        self.newest_snapshot = self.newest_snapshot.max(at);
         if let Some(open) = &mut self.open {
             self.held_snapshots.register(&self.gateway.protection, &self.gateway.clock);
             open.move_to(at);

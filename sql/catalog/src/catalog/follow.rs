@@ -20,6 +20,7 @@ use meridian_txn::Txn;
 use meridian_txn::api::{Columns, Get, Got, Locking, Scan, TxnOptions};
 
 use super::descriptor::Oid;
+use super::locality::lags::{LAGS_CHANGED, LAGS_KEY, Lags};
 use super::log::{ChangeLog, Changed};
 use super::objects::Kind;
 use super::snapshot::{CatalogSnapshot, next_version};
@@ -120,7 +121,7 @@ impl CatalogStore {
         self.at_hand(&known?)
     }
 
-    fn at_hand(&self, version: &[u8]) -> Option<Arc<CatalogSnapshot>> {
+    pub(super) fn at_hand(&self, version: &[u8]) -> Option<Arc<CatalogSnapshot>> {
         let version: u64 = decode("catalog version", version).ok()?;
         let cache = self.cache.read();
         if cache.newest.stored.version == version { Some(cache.newest.clone()) } else { cache.find(version) }
@@ -179,17 +180,18 @@ impl CatalogStore {
 
 /// A log; empty if there is none.
 pub(super) async fn read_log(txn: &mut Txn, key: &Key) -> Result<ChangeLog> {
-    read(txn, key.clone()).await?.map_or_else(|| Ok(ChangeLog::default()), |bytes| decode("log of the catalog", &bytes))
+    decode_log(read(txn, key.clone()).await?.as_ref())
+}
+
+fn decode_log(row: Option<&Bytes>) -> Result<ChangeLog> {
+    row.map_or_else(|| Ok(ChangeLog::default()), |bytes| decode("log of the catalog", bytes))
 }
 
 /// Version and log of the catalog: as of the transaction's snapshot, or the newest, locked.
 pub(super) async fn read_version(txn: &mut Txn, lock: Option<Locking>) -> Result<(u64, ChangeLog)> {
     let get = |key: &Key| Get { key: key.clone(), columns: Columns::All, lock };
     match &txn.get(vec![get(&VERSION_KEY), get(&LOG_KEY)]).await?[..] {
-        [Got::Value(Some(version)), Got::Value(log)] => {
-            let log = log.as_ref().map_or_else(|| Ok(ChangeLog::default()), |bytes| decode("log of the catalog", bytes))?;
-            Ok((decode("catalog version", version)?, log))
-        }
+        [Got::Value(Some(version)), Got::Value(log)] => Ok((decode("catalog version", version)?, decode_log(log.as_ref())?)),
         _ => Err(SqlError::new(SqlState::CANNOT_CONNECT_NOW, "the cluster has not been initialised")),
     }
 }
@@ -227,13 +229,21 @@ async fn load(txn: &mut Txn) -> Result<CatalogSnapshot> {
     for table in load_statistics(txn).await? {
         snapshot.learn(&table);
     }
-    snapshot.stored.statistics = read_log(txn, &STATISTICS_LOG_KEY).await?.last();
+    let get = |key: &Key| Get { key: key.clone(), columns: Columns::All, lock: None };
+    let [Got::Value(log), Got::Value(lags)] = &txn.get(vec![get(&STATISTICS_LOG_KEY), get(&LAGS_KEY)]).await?[..] else {
+        return Err(SqlError::internal("a read without a lock was skipped"));
+    };
+    snapshot.stored.statistics = decode_log(log.as_ref())?.last();
+    snapshot.stored.lags = Arc::new(Lags::decode(lags.as_ref())?);
     Ok(snapshot)
 }
 
 /// A later catalog than `before`, in which only `objects` are others.
 async fn follow(txn: &mut Txn, before: &CatalogSnapshot, objects: BTreeSet<Changed>) -> Result<CatalogSnapshot> {
     let mut snapshot = before.clone();
+    if objects.contains(&LAGS_CHANGED) {
+        snapshot.stored.lags = Arc::new(Lags::read(txn).await?);
+    }
     let objects: Vec<(Kind, Oid)> = objects.into_iter().filter_map(|(letter, oid)| Some((Kind::of_letter(letter)?, oid))).collect();
     for some in objects.chunks(FOLLOWED_AT_ONCE) {
         let gets = some.iter().map(|(kind, oid)| Get { key: descriptor_key(*kind, *oid), columns: Columns::All, lock: None }).collect();
@@ -342,6 +352,22 @@ mod tests {
             }
             let fresh = CatalogStore::new(kv.clone());
             assert_eq!(content(&*now(&gateways[rng.random_range(0..3)]).await), content(&*now(&fresh).await));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_change_of_lags_is_followed_and_changes_no_descriptor() {
+        let kv = kv();
+        let store = CatalogStore::new(kv.clone());
+        store.bootstrap().await.unwrap();
+        let before = now(&store).await;
+        let millis = std::time::Duration::from_millis;
+        for (reader, lag) in [("eu", 60), ("ap", 9000)] {
+            store.set_lags(&[(("us".to_owned(), reader.to_owned()), millis(lag))].into()).await.unwrap();
+        }
+        for after in [now(&store).await, now(&CatalogStore::new(kv.clone())).await] {
+            assert_eq!(["eu", "ap", "sa"].map(|reader| after.lags().between("us", reader)), [millis(60), kv.lead_max(), millis(0)]);
+            assert_eq!(after.stored.fingerprints, before.stored.fingerprints);
         }
     }
 

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::descriptor::*;
 use super::distribution::StoredDetail;
+use super::locality::lags::Lags;
 use super::objects::{Kind, Names, Objects, Statistics};
 use super::predefined;
 use super::routine::Overloads;
@@ -100,6 +101,8 @@ pub struct Stored {
     /// What only this session sees: what its transaction has changed, and its temporary objects.
     pub(super) own: OrdSet<Use>,
     pub(super) temporary: Temporary,
+    /// The lags of regions, which belong to this version like the descriptors.
+    pub(super) lags: Arc<Lags>,
 }
 
 /// A number for the next catalog of this process.

@@ -8,7 +8,7 @@
 //!   CATALOG ‖ 'n' ‖ kind ‖ be32 where ‖ name   → the object of this name in a schema, in a database, or (0) in the cluster
 //!   CATALOG ‖ 'o'                       → next free OID (taken in blocks, outside transactions), and the name of an unfinished restore (`backup`)
 //!   CATALOG ‖ 'k'                       → a secret for logins (`login_secret`)
-//!   CATALOG ‖ 'k' ‖ …                   → replication slots, the positions of subscriptions (`replication::state`), and jobs
+//!   CATALOG ‖ 'k' ‖ …                   → replication slots, the positions of subscriptions (`replication::state`), jobs, and the lags of regions
 //!   CATALOG ‖ 's' ‖ be32 oid            → rows of a table, as ANALYZE counted them
 //!   CATALOG ‖ 't' ‖ be32 oid            → what ANALYZE found out about its columns
 //!   CATALOG ‖ 'c' ‖ be32 oid            → how much was written to it since

@@ -12,6 +12,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use meridian_clock::Timestamp;
 use meridian_txn::api::{KvError, LockStrength, LockWait};
 use meridian_txn::{SessionLocks, Txn};
 
@@ -98,12 +99,14 @@ pub(crate) struct Advisory {
     held: BTreeMap<Name, Held>,
     /// The transaction's, in the order they were taken.
     transaction: Vec<(Name, usize)>,
+    /// RL4: the previous holders of its locks have committed below this.
+    pub(super) acquired_at: Timestamp,
 }
 
 impl Advisory {
     /// None yet.
     pub fn new(locks: SessionLocks) -> Self {
-        Advisory { locks, held: BTreeMap::new(), transaction: vec![] }
+        Advisory { locks, held: BTreeMap::new(), transaction: vec![], acquired_at: Timestamp::ZERO }
     }
 
     /// Whether the session holds any.

@@ -137,17 +137,34 @@ impl Session {
         }
         if txn.isolation == Isolation::ReadCommitted {
             self.begin_statement();
-        } else if txn.explicit
-            && txn.is_unused()
-            && txn.changes.is_none()
-            && txn.is_outside_savepoints()
-            && self.portals.values().all(|portal| portal.snapshot.is_none())
-        {
-            txn.kv.look_now();
-            // If the snapshot has not moved, the catalog is not looked up again.
-            txn.view = CatalogView { shared: txn.view.shared.take(), ..CatalogView::default() };
-        } else {
+        } else if !(txn.explicit && self.renew_unused_snapshot()) {
+            let txn = self.transaction();
             txn.view.present_is_due = !txn.in_the_past;
+        }
+    }
+
+    /// Gives a transaction that has not used its snapshot a new one. Returns whether it was such a transaction.
+    fn renew_unused_snapshot(&mut self) -> bool {
+        let is_unused = |txn: &OpenTransaction| txn.is_unused() && txn.changes.is_none() && txn.is_outside_savepoints();
+        if !self.txn.as_ref().is_some_and(is_unused) || self.portals.values().any(|portal| portal.snapshot.is_some()) {
+            return false;
+        }
+        let lagged = self.lagged_snapshot();
+        let txn = self.transaction();
+        match lagged {
+            Some(lagged) => txn.kv.look_at_lagged(lagged),
+            None => txn.kv.look_now(),
+        }
+        // If the snapshot has not moved, the catalog is not looked up again.
+        txn.view = CatalogView { shared: txn.view.shared.take(), ..CatalogView::default() };
+        true
+    }
+
+    /// A schema change begins. It reads the present in a region with a lag too, unless its transaction has used an older snapshot.
+    pub(super) fn leave_lag(&mut self) {
+        if self.may_lag() {
+            self.raise_snapshots_to_present();
+            self.renew_unused_snapshot();
         }
     }
 

@@ -128,6 +128,8 @@ impl Session {
             temporary: _, settings_at_begin: _,
             // Derived from other state.
             with_temporary: _, database_spans: _, deadlock_timeout: _, transaction_commands: _,
+            // Its timestamps only rise.
+            lag: _,
             // Each try of a schema change has its own.
             altered: _,
             // They hold for all tries of a statement.

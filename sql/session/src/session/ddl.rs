@@ -57,6 +57,7 @@ const MAX_DDL_RETRIES: u32 = 30;
 impl Session {
     /// Runs a schema change and answers for it.
     pub(super) async fn ddl(&mut self, ddl: &Ddl, text: &str, alone: bool, sink: &mut dyn ResultSink) -> Result<()> {
+        self.leave_lag();
         let prepared = self.with_prepared_query(ddl).await?;
         let ddl = prepared.as_ref().unwrap_or(ddl);
         self.refuse_transition_tables(ddl)?;

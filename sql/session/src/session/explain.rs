@@ -104,8 +104,8 @@ impl Session {
         around.planning_ms = summary.then_some(planning.as_secs_f64() * 1e3);
         let estimate = self.estimate_trips(&plan).filter(|_| options.costs);
         let lines = if options.analyze {
-            if let Some(txn) = &mut self.txn {
-                txn.kv.begin_statement();
+            if self.txn.is_some() {
+                self.begin_client_statement();
             }
             self.env.functions.statistics.monitor().clear_disk_reads();
             let began = Instant::now();

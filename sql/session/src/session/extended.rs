@@ -490,6 +490,9 @@ impl Session {
         let outcome =
             if self.env.routines.notices.is_empty() { outcome } else { Box::pin(self.send_queued_notices(sink)).await.and(outcome) };
         let outcome = outcome.map_err(|e| self.explain_commit_error(e));
+        if let Err(error) = &outcome {
+            Box::pin(self.wait_before_error(error)).await;
+        }
         self.end_message(parsed.source.text(), outcome.as_ref().err());
         outcome
     }
@@ -656,6 +659,9 @@ impl Session {
             self.cancel.set_deadline(None);
             let span = self.statement_span("");
             outcome = span.scope(pin!(self.commit())).await;
+            if let Err(error) = &outcome {
+                Box::pin(self.wait_before_error(error)).await;
+            }
             self.record_outcome(span, "COMMIT", outcome.as_ref().err());
             self.log_error(outcome.as_ref().err(), "");
             // The waits of this commit belong to no statement, and must not count for the next one.

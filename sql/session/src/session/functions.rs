@@ -395,6 +395,9 @@ impl ExecutorFunctions for SessionFunctions {
                 }
                 let Self { advisory, database, lock_timeout, warnings, .. } = self;
                 let done = advisory.call(name, *database, args, *lock_timeout, warnings).await?;
+                if !name.contains("unlock") && !matches!(done, Some(Datum::Bool(false))) {
+                    self.advisory.acquired_at = self.advisory.acquired_at.max(self.db.kv.now());
+                }
                 done.ok_or_else(|| SqlError::unsupported(format!("function {name}")))
             }
             (name, _) => Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, format!("function {name} is not supported"))),

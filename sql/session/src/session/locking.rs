@@ -120,6 +120,7 @@ impl Session {
         // A release is in the past, whatever another node's clock read.
         let released = released.min(self.db.kv.now());
         let strong = locks.iter().any(|lock| lock.mode.is_strong());
+        self.raise_snapshots_after_lock(released, strong);
         let txn = self.transaction();
         if strong {
             txn.locks_released = txn.locks_released.max(released);

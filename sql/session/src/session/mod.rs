@@ -27,6 +27,7 @@
 //!   filled_in      queries that are kept as text, with values for parameters and variables
 //!   copy explain show   COPY, EXPLAIN, SHOW and the other statements that make rows themselves
 //!   regions        SHOW REGIONS and its like
+//!   region_lag     snapshots and answers under `local_reads = regional`
 //!   functions      functions that act on the session: set_config, pg_sleep, …
 //!   cumulative     statistics of statements, databases and tables; progress; the log of slow statements
 //!   range_names    tables and keys in SHOW RANGES
@@ -90,10 +91,10 @@ mod hot_ranges;
 mod hot_statements;
 mod job_control;
 mod lending;
+pub mod local_reads_view;
 mod lock_table;
 mod locking;
 pub mod logical_replication;
-pub mod local_reads_view;
 mod login;
 mod notifications;
 mod past;
@@ -104,6 +105,7 @@ mod portal_snapshot;
 mod prepared_literals;
 mod range_names;
 pub mod redact;
+mod region_lag;
 mod regions;
 mod retry;
 pub(crate) mod role_limits;
@@ -194,6 +196,7 @@ pub struct Session {
     /// While a schema change runs: the relations whose row placement it has to settle.
     altered: Option<meridian_sql_ddl::Altered>,
     database_spans: stale_reads::DatabaseSpans,
+    lag: region_lag::RegionLag,
     /// Extended-protocol messages have come since the last Sync.
     in_pipeline: bool,
     /// The running statement is a [`Session::monitoring_query`].
@@ -210,7 +213,7 @@ pub struct Session {
 meridian_clock::impl_auto_traits!(Send for Session {
     db, pid, database, env, txn, temporary, with_temporary, settings_at_begin, local_settings, statements, portals, closed_portals,
     transaction_commands, cancel, deadlines, limits, open_changes, altered, database_spans, in_pipeline, is_monitoring, trace_parent,
-    deadlock_timeout, transactions, replication,
+    deadlock_timeout, transactions, replication, lag,
 });
 
 /// Cancels what a session is doing, from another connection.
@@ -249,7 +252,11 @@ impl Session {
         let snapshot = db.catalog_for_login().await?;
         let (role, database) = admission::admitted(&snapshot, &start)?;
         db.check_limits(role, database).await?;
-        Session::open_admitted(db, &snapshot, (role, database), &start, pid)
+        let mut session = Session::open_admitted(db, &snapshot, (role, database), &start, pid)?;
+        if session.replication.is_none() {
+            session.lag = region_lag::RegionLag::of_client(&session.db, database.id, session.env.view.region());
+        }
+        Ok(session)
     }
 
     fn open_admitted(
@@ -293,6 +300,7 @@ impl Session {
             open_changes: Vec::new(),
             altered: None,
             database_spans: Default::default(),
+            lag: Default::default(),
             settings_at_begin: None,
             local_settings: BTreeMap::new(),
             statements: Arc::default(),

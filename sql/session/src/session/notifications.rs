@@ -13,6 +13,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use meridian_clock::Timestamp;
@@ -29,6 +30,8 @@ use crate::front::{MAX_IDENTIFIER, NotificationStatement};
 
 /// The longest payload in bytes, as in PostgreSQL.
 const PAYLOAD_BYTES_MAX: usize = 7999;
+/// How often a listener looks whether its region's snapshots include the next notification (RL5).
+const HORIZON_EVERY: Duration = Duration::from_millis(5);
 
 /// What a transaction does when it commits.
 enum Action {
@@ -142,6 +145,11 @@ impl Notifications {
     /// Whether the commit has anything to do here.
     pub fn has_actions(&self) -> bool {
         !self.actions.is_empty()
+    }
+
+    /// Whether the transaction has actions in a session that listens, so that it may begin to listen or notify itself.
+    pub fn is_listener_acting(&self) -> bool {
+        self.listener.is_some() && self.has_actions()
     }
 
     /// The session's channels after the actions; `None` if no action is about them.
@@ -301,7 +309,8 @@ impl Session {
     pub fn take_notifications(&self) -> impl Iterator<Item = NotificationResponse> + Send + use<> {
         let inbox = self.open_inbox().cloned();
         let queued = inbox.as_ref().map_or(0, |inbox| inbox.queued());
-        std::iter::from_fn(move || inbox.as_ref()?.take()).take(queued).map(|notification| NotificationResponse {
+        let until = if queued > 0 { self.lag.notification_horizon()() } else { Timestamp::ZERO };
+        std::iter::from_fn(move || inbox.as_ref()?.take(until)).take(queued).map(|notification| NotificationResponse {
             pid: notification.sender.0,
             channel: String::from_utf8_lossy(notification.channel.get(size_of::<Oid>()..).unwrap_or_default()).into_owned(),
             payload: String::from_utf8_lossy(&notification.payload).into_owned(),
@@ -310,11 +319,12 @@ impl Session {
 
     /// Resolves when [`Session::take_notifications`] may have something for an idle client.
     pub fn notified(&self) -> impl Future<Output = ()> + Send + use<> {
-        let inbox = self.open_inbox().cloned();
+        let listener = self.open_inbox().map(|inbox| (inbox.clone(), self.lag.notification_horizon()));
         async move {
-            match inbox {
-                Some(inbox) => inbox.filled().await,
-                None => std::future::pending().await,
+            let Some((inbox, horizon)) = listener else { return std::future::pending().await };
+            inbox.filled().await;
+            while inbox.next_commit().is_some_and(|committed| committed > horizon()) {
+                tokio::time::sleep(HORIZON_EVERY).await;
             }
         }
     }

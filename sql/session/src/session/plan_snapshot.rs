@@ -44,8 +44,8 @@ impl Session {
     /// Starts a statement in the transaction. Inside a function that is not volatile it keeps the caller's snapshot.
     pub(super) fn begin_statement(&mut self) {
         let frozen = self.env.routines.frozen.filter(|_| !Control::PlanSnapshot.is_off());
+        self.begin_client_statement();
         let kv = &mut self.transaction().kv;
-        kv.begin_statement();
         frozen.into_iter().for_each(|view| kv.look_from(view));
     }
 

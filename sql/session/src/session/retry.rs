@@ -108,6 +108,8 @@ impl Session {
     pub(super) async fn return_to(&mut self, point: &RetryPoint, error: &SqlError) -> Result<()> {
         self.db.counters.retried(error);
         self.env.functions.statistics.count_retry(error);
+        // A lagged snapshot would meet the same conflict again.
+        self.raise_snapshots_to_present();
         let Some(txn) = &mut self.txn else { return Err(SqlError::internal("no transaction to take back")) };
         match point.savepoint {
             Some(savepoint) => txn.kv.rollback_to(savepoint)?,

@@ -332,9 +332,7 @@ impl Session {
     /// The error to report for a statement that does not run again. `completed`: its tag, if only a deferred constraint has failed.
     async fn give_up(&mut self, error: SqlError, completed: Option<String>, sink: &mut dyn ResultSink) -> SqlError {
         // T3: an error tells of what was seen, too.
-        if let Some(txn) = &mut self.txn {
-            let _ = self.cancel.run(txn.kv.wait_reply()).await;
-        }
+        let _ = self.wait_reply().await;
         let mut sent = self.send_queued_notices(sink).await;
         // In the extended protocol that error is the answer to Sync, and Execute has its own.
         if let Some(tag) = completed.filter(|_| self.in_pipeline && sent.is_ok()) {
@@ -407,17 +405,19 @@ impl Session {
 
     /// Hands rows to the client once the clock allows (T3, C10).
     pub(super) async fn give(&mut self, batch: &RowBatch, sink: &mut dyn ResultSink) -> Result<()> {
-        let monitor = self.env.functions.statistics.monitor();
         if let Some(txn) = &mut self.txn {
             if self.env.routines.probe.is_some_and(|probe| probe.is_query) && self.env.routines.depth == 0 {
                 // A statement whose rows have left cannot begin again elsewhere.
                 txn.kv.probe_leaseholder(false);
                 self.env.routines.probe = None;
             }
+            let monitor = self.env.functions.statistics.monitor();
+            let seen = txn.kv.newest_seen();
             let _waiting = monitor.waits_for(WaitEvent::ClockUncertainty);
             self.cancel.run(txn.kv.wait_reply()).await?;
+            self.lag.wait_for(seen, Some(txn)).await;
         }
-        let _waiting = monitor.waits_for(WaitEvent::ClientWrite);
+        let _waiting = self.env.functions.statistics.monitor().waits_for(WaitEvent::ClientWrite);
         if batch.width == 0 {
             return sink.empty_rows(batch.len).await;
         }

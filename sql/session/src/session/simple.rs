@@ -51,8 +51,9 @@ impl Session {
         let outcome =
             if self.env.routines.notices.is_empty() { outcome } else { Box::pin(self.send_queued_notices(sink)).await.and(outcome) };
         let outcome = outcome.map_err(|e| redact::error(self.explain_commit_error(e), sql));
-        if outcome.is_err() {
+        if let Err(error) = &outcome {
             Box::pin(self.statement_failed()).await;
+            Box::pin(self.wait_before_error(error)).await;
         }
         self.end_message(sql, outcome.as_ref().err());
         outcome

@@ -240,6 +240,9 @@ impl Session {
             as_of,
             session: SessionId(self.pid),
         });
+        if let Some(lagged) = self.lagged_snapshot() {
+            kv.look_at_lagged(lagged);
+        }
         if let Some(call) = &self.env.functions.proxy {
             kv.run_for(call.gateway);
         }
@@ -530,11 +533,13 @@ impl Session {
                 if notifications.has_actions() {
                     Box::pin(notifications.finish_commit(publication, &outcome)).await;
                 }
-                outcome?;
+                let at = outcome?;
                 committed.into_iter().for_each(|catalog| self.db.catalog.adopt(catalog));
                 if let Some(changes) = &txn.changes {
                     (self.temporary, self.with_temporary) = (changes.snapshot().temporary().clone(), None);
                 }
+                let depends_on = self.commit_depends_on(at);
+                self.lag.wait_for(depends_on, self.txn.as_mut()).await;
                 Ok(())
             }
             None => Ok(()),

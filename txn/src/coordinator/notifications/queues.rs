@@ -380,7 +380,8 @@ mod tests {
         }
         [(2, 20), (1, 10)].map(|(id, at)| {
             queues.finish(AttemptId(id), Outcome::Committed(Timestamp::from_raw(at)));
-            let taken = |inbox: &Arc<Inbox>| std::iter::from_fn(|| inbox.take()).map(|taken| char::from(taken.payload[0])).collect();
+            let taken =
+                |inbox: &Arc<Inbox>| std::iter::from_fn(|| inbox.take(Timestamp::MAX)).map(|taken| char::from(taken.payload[0])).collect();
             inboxes.iter().map(taken).collect()
         })
     }

@@ -105,6 +105,11 @@ impl GatewayLocks {
 
     /// The value of the watched key at `at`, if the lease covers that timestamp (G5).
     pub(crate) fn cached(&self, at: Timestamp) -> Option<Bytes> {
+        self.cached_since(at).map(|(value, _)| value)
+    }
+
+    /// The same, and the first timestamp at which this gateway has read that value.
+    pub(crate) fn cached_since(&self, at: Timestamp) -> Option<(Bytes, Timestamp)> {
         let state = self.state.read();
         let cached = state.members.cached().filter(|cached| cached.since <= at)?;
         if at > cached.read_at {
@@ -113,7 +118,7 @@ impl GatewayLocks {
             }
             self.fast_path.note_answer(at);
         }
-        Some(cached.value.clone())
+        Some((cached.value.clone(), cached.since))
     }
 
     /// How this gateway's lease stands at `now`.

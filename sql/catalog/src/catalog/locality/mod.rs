@@ -21,6 +21,7 @@
 //!   areas    the same for the buckets of co-located tables
 //!   default_zone  the zone around all others
 //!   local_reads  the setting that lets every region read from its own replicas
+//!   lags     how far in the past each region reads in its mode `regional`
 //!   migration  updates the placement that earlier versions have stored
 //!   zone     what CONFIGURE ZONE can say
 //!   words    localities and zones as SQL
@@ -33,6 +34,7 @@
 mod areas;
 pub mod confinement;
 pub mod default_zone;
+pub mod lags;
 pub mod local_reads;
 mod migration;
 pub mod parameters;

@@ -610,9 +610,7 @@ impl Host for BlockHost<'_> {
             return Ok(());
         }
         // It may tell of what was read.
-        if let Some(txn) = &mut session.txn {
-            session.cancel.run(txn.kv.wait_reply()).await?;
-        }
+        session.wait_reply().await?;
         self.client.notice(severity, &notice).await
     }
 

@@ -81,8 +81,8 @@ impl Session {
         let fields = planned.fields.clone().unwrap_or_default();
         let (is_binary, encoding, header) = (options.format == Format::Binary, options.encoding, options.header);
         sink.copy_out(is_binary, fields.len()).await?;
+        self.begin_client_statement();
         let txn = self.transaction();
-        txn.kv.begin_statement();
         if commit == Commit::WithStatement && !txn.explicit {
             txn.kv.only_reads();
         }
@@ -100,9 +100,7 @@ impl Session {
         }
         let (mut rows, mut bytes) = (0, 0);
         while let Some(batch) = self.next_batch(&mut running, params.clone(), commit).await? {
-            if let Some(txn) = &mut self.txn {
-                self.cancel.run(txn.kv.wait_reply()).await?;
-            }
+            self.wait_reply().await?;
             rows += batch.len as u64;
             if is_binary {
                 let _waiting = self.env.functions.statistics.monitor().waits_for(WaitEvent::ClientWrite);

@@ -219,6 +219,8 @@ impl Session {
 
     /// Takes over what the proxy has changed of the session, and gives its result to the client.
     async fn finish_forwarded(&mut self, kind: Kind<'_>, outcome: Outcome, output: &mut ClientOutput<'_>) -> Result<Ran> {
+        // RL2: the proxy has read the present.
+        self.wait_for_region(self.db.kv.now()).await;
         self.import_state(outcome.state);
         if let Some(settings) = outcome.settings {
             self.env.settings.import(settings);

@@ -79,5 +79,6 @@ pub(in crate::session) async fn open_session(database: &Arc<Database>, catalog: 
     let name = catalog.databases.get(&oid).map(|database| database.name.clone()).unwrap_or_default();
     let settings = [("default_transaction_read_only", "off"), ("statement_timeout", "0"), ("lock_timeout", "0")];
     let parameters = settings.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-    Session::open(database.clone(), SessionStart { user, database: name, parameters, ..SessionStart::default() }, INTERNAL_PID).await
+    let start = SessionStart { user, database: name, parameters, ..SessionStart::default() };
+    Session::open(database.clone(), start, INTERNAL_PID).await.map(Session::without_lag)
 }

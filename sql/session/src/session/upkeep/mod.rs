@@ -7,6 +7,7 @@ mod index_companions;
 mod job_session;
 mod padded_attributes;
 pub(super) mod pin;
+mod region_lags;
 mod row_ttl;
 mod scheduled_sql;
 mod text_rows;
@@ -70,6 +71,7 @@ pub fn start(database: &Arc<Database>, tasks: &TaskGroup) {
             changes::watch(&database),
             give_a_range(database.kv()),
             sweep(&database),
+            region_lags::follow_measurements(&database),
             super::forward::serve(database.clone())
         );
     });

@@ -216,7 +216,7 @@ pub(super) async fn run(db: &Arc<Database>, run: &Run) -> Result<()> {
 
 /// Logs in as a client would, and runs the command. Returns its result in words.
 async fn execute(db: &Arc<Database>, run: &Run, start: SessionStart, command: &str) -> Result<String> {
-    let (mut session, mut tag) = (Session::open(db.clone(), start, job_pid(&run.job)).await?, LastTag::default());
+    let (mut session, mut tag) = (Session::open(db.clone(), start, job_pid(&run.job)).await?.without_lag(), LastTag::default());
     run.stop_with(Some(&session.cancel));
     let (outcome, status) = (session.simple_query(command, &mut tag).await, session.status());
     session.close().await;
