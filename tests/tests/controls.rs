@@ -38,7 +38,7 @@ recorded_seeds! {
         UndecidedEntries, LeafSnapshot, LeafReads, LeafOwnWrites, FragmentRetry, FlushBeforeIngest, IngestTimestamp, IngestedReads,
         IngestedDuplicates, StorageOwner, PageUnchanged, PageFence, ExchangeEnd, OverlaidRows, FastPathLocks, RelayedTimestamp,
         LeaseRelays, StatusOverlay, Copysets, UnsentCounts, LeaseProbes, KeyWriters, IndexCompanions, DetachedAnchors,
-        CatalogFloor, RegionReply, CurrentLag, LockFloor, NotificationLag,
+        CatalogFloor, CurrentLag,
         CounterFollowing, StaleRaises, CompleteLookups
     ]
     start_at_latest: StartAtLatest, 2;
@@ -105,6 +105,9 @@ recorded_seeds! {
     combined_answers: CombinedAnswers, 2;
     chunk_tags: ChunkTags, 1;
     ended_ids: EndedIds, 1;
+    region_reply: RegionReply, 1;
+    lock_floor: LockFloor, 1;
+    notification_lag: NotificationLag, 1;
 }
 
 /// How to see that a mechanism is gone.
@@ -217,6 +220,14 @@ fn spill_case(control: Control, scenario: &str) -> Case {
     case
 }
 
+/// These scenarios without faults, for long enough that the regions get their lags.
+fn lag_case(control: Control, scenarios: &[&str]) -> Case {
+    let mut case = sql_case(control, scenarios[0], Level::ReadCommitted, &[]);
+    case.overrides.scenarios = Some(scenarios.iter().map(|name| (*name).to_owned()).collect());
+    case.overrides.millis = Some(10_000);
+    case
+}
+
 fn sql_cases() -> Vec<Case> {
     use Level::{ReadCommitted, RepeatableRead, Serializable};
     let mut after_lock = sql_case(Control::SnapshotAfterLock, "locks", ReadCommitted, &[Fault::Skew, Fault::Jump]);
@@ -254,6 +265,9 @@ fn sql_cases() -> Vec<Case> {
         spill_case(Control::SpilledReads, "constraints"),
         spill_case(Control::SpilledRollback, "constraints"),
         spill_case(Control::SpilledLocks, "locks"),
+        lag_case(Control::RegionReply, &["regional_reads"]),
+        lag_case(Control::LockFloor, &["regional_reads"]),
+        lag_case(Control::NotificationLag, &["regional_reads", "notifications"]),
         unknown_outcome,
         sql_case(Control::NotificationLease, "notifications", ReadCommitted, &[Fault::Pause, Fault::Isolate]),
     ]

@@ -347,6 +347,11 @@ mod controls_of_regions {
     }
 
     #[test]
+    fn counter_following() {
+        assert_needs(Control::CounterFollowing, 1, scenario("regional_order", Level::ReadCommitted), "audit of the order");
+    }
+
+    #[test]
     fn row_handover() {
         assert_needs(Control::RowHandover, 1, scenario("regional_payments", Level::ReadCommitted), "audit of");
     }
@@ -357,10 +362,16 @@ mod controls_of_regions {
     }
 
     #[test]
+    fn each_mode_of_local_reads_keeps_its_guarantee_under_faults() {
+        let overrides = Overrides { level: None, faults: None, millis: Some(12_000), ..scenario("regional_reads", Level::Serializable) };
+        all_right((1..=3).map(|seed| Plan::with(seed, overrides.clone())).collect());
+    }
+
+    #[test]
     fn all_hold_while_regions_are_lost() {
         let faults = Some(vec![Fault::Partition, Fault::CrashCommitting, Fault::LeaseMove]);
         let plan = |name| Plan::with(2, Overrides { level: None, faults: faults.clone(), ..scenario(name, Level::Serializable) });
-        all_right(["regional_tenants", "regional_keys", "regional_payments"].map(plan).into());
+        all_right(["regional_tenants", "regional_keys", "regional_order", "regional_payments"].map(plan).into());
     }
 }
 

@@ -206,6 +206,7 @@ impl Client {
             scenario: self.name,
             script: script.clone(),
             gateway: self.gateway,
+            region: self.gateway % plan.regions,
             level,
             sent: Vec::new(),
             disturbed: false,

@@ -61,6 +61,8 @@ pub struct Record {
     pub scenario: &'static str,
     pub script: Script,
     pub gateway: usize,
+    /// The gateway's region. Region 0 is the primary one.
+    pub region: usize,
     pub level: Level,
     /// One for each step that was reached.
     pub sent: Vec<Sent>,

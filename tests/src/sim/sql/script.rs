@@ -11,6 +11,9 @@ use super::check::Kind;
 /// Identifies one write.
 pub type Token = u64;
 
+/// The register that stands for the database's `local_reads`. The checkers take from it which guarantee holds.
+pub const LOCAL_READS: &str = "local_reads";
+
 /// Which commits a read must see: those that were acknowledged before this began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Freshness {
@@ -33,6 +36,8 @@ pub enum Claim {
     Clears(&'static str),
     /// Returns every token of the set, once.
     Lists(&'static str, Freshness),
+    /// Returns a set from which nothing is ever removed, and to which its own transaction adds nothing.
+    Grows(&'static str),
     /// Gives a register this value: a word, or the SQLSTATE that readers get from then on.
     Sets(String, String),
     /// Returns the value of a register, or fails with it. An error must always be as fresh as the statement.

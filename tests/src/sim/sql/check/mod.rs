@@ -4,6 +4,7 @@
 //!   answers     each reply by itself: the errors that its level allows, queries that must be empty, rows that must be found
 //!   sets        every acknowledged write is present, no refused one, and each transaction whole or not at all
 //!   registers   a committed change of the catalog binds every later statement
+//!   real_time   snapshots lie on one time line, and include earlier answers: under `local_reads = regional` those of their region
 //!   locks       two transactions never both commit under one exclusive lock
 //!   notifications   a listener gets each committed notification once and in order, or its session ends
 //! ```
@@ -12,6 +13,7 @@
 mod answers;
 mod locks;
 mod notifications;
+mod real_time;
 mod registers;
 mod sets;
 #[cfg(test)]
@@ -84,7 +86,7 @@ impl fmt::Display for Kind {
 
 /// Everything that is wrong with a history.
 pub fn all(records: &[Record]) -> Vec<Violation> {
-    [answers::check, sets::check, registers::check, locks::check, notifications::check]
+    [answers::check, sets::check, registers::check, real_time::check, locks::check, notifications::check]
         .into_iter()
         .flat_map(|check| check(records))
         .collect()

@@ -17,6 +17,32 @@ struct Write<'a> {
     acknowledged: Option<Moment>,
 }
 
+impl Write<'_> {
+    /// Whether a read may return it that is answered at `replied`, and must see `newest` or a later write.
+    fn is_possible(&self, newest: Option<&Write>, replied: Moment) -> bool {
+        self.commit_sent < replied && self.acknowledged.zip(newest).is_none_or(|(at, newest)| at > newest.began)
+    }
+}
+
+/// The writes of one register.
+pub(super) struct Register<'a>(Vec<Write<'a>>);
+
+impl<'a> Register<'a> {
+    pub(super) fn named(name: &str, records: &'a [Record]) -> Self {
+        Register(writes(records).remove(name).unwrap_or_default())
+    }
+
+    /// Whether it may have had `value` at some time between these moments.
+    pub(super) fn may_have(&self, value: &str, from: Moment, until: Moment) -> bool {
+        let newest = newest_before(&self.0, from);
+        self.0.iter().any(|write| write.value == value && write.is_possible(newest, until))
+    }
+}
+
+fn newest_before<'w, 'a>(writes: &'w [Write<'a>], from: Moment) -> Option<&'w Write<'a>> {
+    writes.iter().filter(|write| write.acknowledged.is_some_and(|at| at < from)).max_by_key(|write| write.began)
+}
+
 pub fn check(records: &[Record]) -> Vec<Violation> {
     let writes = writes(records);
     let mut violations = Vec::new();
@@ -29,11 +55,8 @@ pub fn check(records: &[Record]) -> Vec<Violation> {
                 Err(failure) if record.script.expected.contains(&failure.code.as_str()) => (failure.code.as_str(), Freshness::Statement),
                 Err(_) => continue,
             };
-            let from = fresh_from(record, sent, freshness);
-            let binding = writes.iter().filter(|write| write.acknowledged.is_some_and(|at| at < from));
-            let Some(newest) = binding.max_by_key(|write| write.began) else { continue };
-            let possible = |write: &&Write| write.commit_sent < *replied && write.acknowledged.is_none_or(|at| at > newest.began);
-            if !writes.iter().filter(possible).any(|write| write.value == value) {
+            let Some(newest) = newest_before(writes, fresh_from(record, sent, freshness)) else { continue };
+            if !writes.iter().any(|write| write.value == value && write.is_possible(Some(newest), *replied)) {
                 let what = format!("{register} was {value:?} after T{} had made it {:?}", newest.record, newest.value);
                 violations.push(Violation::new(kind.clone(), what, [record.id, newest.record]));
             }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::real_time::{Horizon, Modes};
 use super::{Kind, Violation, fresh_from};
 use crate::sim::sql::history::{Answer, Moment, Outcome, Record, Sent};
 use crate::sim::sql::script::{Claim, Freshness, Token};
@@ -10,6 +11,7 @@ use crate::sim::sql::script::{Claim, Freshness, Token};
 #[derive(Clone, Copy)]
 struct Write {
     record: usize,
+    region: usize,
     began: Moment,
     /// When its commit was sent; `None` if it certainly has no effect.
     commit_sent: Option<Moment>,
@@ -26,14 +28,14 @@ struct Set {
 /// One answer with all tokens of a set.
 struct Listing {
     record: usize,
-    from: Moment,
+    horizon: Horizon,
     replied: Moment,
     tokens: BTreeSet<Token>,
 }
 
 impl Write {
     fn must_show(&self, listing: &Listing) -> bool {
-        self.acknowledged.is_some_and(|at| at < listing.from)
+        self.acknowledged.is_some_and(|at| listing.horizon.includes(at, self.region))
     }
 
     fn may_show(&self, listing: &Listing) -> bool {
@@ -43,6 +45,7 @@ impl Write {
 
 pub fn check(records: &[Record]) -> Vec<Violation> {
     let sets = sets(records);
+    let modes = Modes::of(records);
     let (mut violations, empty) = (Vec::new(), Set::default());
     for record in records.iter().filter(|record| !record.wrong_clock) {
         for (claim, _, sent) in record.claims() {
@@ -51,7 +54,8 @@ pub fn check(records: &[Record]) -> Vec<Violation> {
             for token in answer.tokens().filter(|token| !tokens.insert(*token)) {
                 violations.push(Violation::new(Kind::PhantomWrite, format!("{name} has {token} twice"), [record.id]));
             }
-            let listing = Listing { record: record.id, from: fresh_from(record, sent, *freshness), replied: *replied, tokens };
+            let horizon = modes.horizon(record, fresh_from(record, sent, *freshness), *replied);
+            let listing = Listing { record: record.id, horizon, replied: *replied, tokens };
             violations.extend(sets.get(name).unwrap_or(&empty).judge(name, &listing));
         }
     }
@@ -65,6 +69,7 @@ fn sets(records: &[Record]) -> BTreeMap<&'static str, Set> {
             let outcome = if affects_nothing(claim, sent) { Outcome::Aborted } else { record.outcome_of(step) };
             let write = Write {
                 record: record.id,
+                region: record.region,
                 began: fresh_from(record, sent, Freshness::Transaction),
                 commit_sent: record.commit().filter(|_| outcome != Outcome::Aborted).map(|commit| commit.at),
                 acknowledged: if let Outcome::Committed(at) = outcome { Some(at) } else { None },

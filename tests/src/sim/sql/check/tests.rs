@@ -3,7 +3,7 @@
 use super::{Kind, all};
 use crate::sim::plan::Level;
 use crate::sim::sql::history::{Answer, Failure, Moment, Record, Sent};
-use crate::sim::sql::script::{Claim, Freshness, Script, Step};
+use crate::sim::sql::script::{Claim, Freshness, LOCAL_READS, Script, Step};
 
 type Reply = Result<Answer, Failure>;
 
@@ -24,7 +24,18 @@ fn record(script: Script, replies: Vec<(u64, Reply)>) -> Record {
     let at = |order| Moment { order, millis: order };
     let sent = replies.into_iter().map(|(time, reply)| Sent { at: at(time), reply: Some((at(time + 1), reply)) }).collect();
     let level = Level::ReadCommitted;
-    Record { id: 0, scenario: "test", script, gateway: 0, level, sent, disturbed: false, wrong_clock: false, excused: Vec::new() }
+    Record {
+        id: 0,
+        scenario: "test",
+        script,
+        gateway: 0,
+        region: 0,
+        level,
+        sent,
+        disturbed: false,
+        wrong_clock: false,
+        excused: Vec::new(),
+    }
 }
 
 fn single(claim: Claim, time: u64, reply: Reply) -> Record {
@@ -53,6 +64,37 @@ fn acknowledged_writes_are_present_and_refused_ones_absent() {
     assert_eq!(found([insert(done()), listing(20, &["{7,7}"])]), [Kind::PhantomWrite]);
     assert_eq!(found([insert(error("23505")), listing(20, &["7"])]), [Kind::PhantomWrite]);
     assert_eq!(found([insert(error("40003")), listing(20, &[]), listing(30, &["7"])]), []);
+}
+
+fn in_region(region: usize, record: Record) -> Record {
+    Record { region, ..record }
+}
+
+fn mode(name: &str, time: u64) -> Record {
+    single(Claim::Sets(LOCAL_READS.into(), name.into()), time, done())
+}
+
+#[test]
+fn only_the_mode_regional_lets_a_region_miss_the_writes_of_others() {
+    let missed = |name, writer, reader| {
+        let insert = in_region(writer, single(Claim::Adds("t", 7), 10, done()));
+        found([mode("regional", 0), mode(name, 5), insert, in_region(reader, listing(20, &[]))])
+    };
+    assert_eq!(missed("regional", 0, 1), []);
+    assert_eq!(missed("regional", 1, 1), [Kind::LostWrite]);
+    assert_eq!(missed("regional", 1, 0), [Kind::LostWrite]);
+    assert_eq!(missed("on", 0, 1), [Kind::LostWrite]);
+}
+
+#[test]
+fn snapshots_lie_on_one_time_line_and_do_not_go_back() {
+    let snapshot = |region, time, tokens: &[&str]| in_region(region, single(Claim::Grows("t"), time, rows(tokens)));
+    let pair = |name, region, tokens: &[&str]| found([mode(name, 0), snapshot(1, 10, &["7"]), snapshot(region, 20, tokens)]);
+    assert_eq!(pair("off", 2, &["7", "8"]), []);
+    assert_eq!(pair("off", 2, &[]), [Kind::LostWrite]);
+    assert_eq!(pair("regional", 2, &[]), []);
+    assert_eq!(pair("regional", 1, &[]), [Kind::LostWrite]);
+    assert_eq!(pair("regional", 2, &["8"]), [Kind::TornSnapshot]);
 }
 
 #[test]

@@ -29,7 +29,9 @@ mod periods;
 mod privileges;
 mod procedures;
 mod regional_keys;
+mod regional_order;
 mod regional_payments;
+mod regional_reads;
 mod regional_tenants;
 mod row_ttl;
 mod snapshots;
@@ -69,6 +71,8 @@ pub struct Setting {
     pub regions: bool,
     /// How many sessions run its scripts.
     pub sessions: usize,
+    /// Whether the run injects any fault.
+    pub has_faults: bool,
 }
 
 type Constructor = fn(Setting, &mut Rng) -> Arc<dyn Scenario>;
@@ -99,6 +103,7 @@ pub const ON_REQUEST: &[(&str, Constructor)] = &[
     ("optimistic_locks", optimistic_locks::new),
     ("regional_tenants", regional_tenants::new),
     ("regional_keys", regional_keys::new),
+    ("regional_order", regional_order::new),
     ("regional_payments", regional_payments::new),
     ("procedures", procedures::new),
     ("stable_functions", stable_functions::new),
@@ -113,6 +118,7 @@ pub const ON_REQUEST: &[(&str, Constructor)] = &[
     ("fragments", fragments::new),
     ("bulk_writes", bulk_writes::new),
     ("exchanges", exchanges::new),
+    ("regional_reads", regional_reads::new),
 ];
 
 /// Every scenario that can be asked for by name.
