@@ -379,7 +379,7 @@ impl Txn {
 
     fn above_locks_and_reads(&self, at: Timestamp) -> Timestamp {
         let previous_holders = if Control::SnapshotAfterLock.is_off() { Timestamp::ZERO } else { self.previous_holders };
-        snapshot(&self.gateway.clock).max(self.seen).max(previous_holders)
+        at.max(self.seen).max(previous_holders)
     }
 
     /// Whether plain reads are proof of what they saw, up to the commit. Otherwise only those under a lock are.
