@@ -322,7 +322,7 @@ impl Trips {
 
     /// Both at the same time.
     #[must_use]
-    pub(crate) fn beside(self, other: Trips) -> Trips {
+    pub fn beside(self, other: Trips) -> Trips {
         Trips { nodes: self.nodes.max(other.nodes), regions: self.regions.max(other.regions) }
     }
 
@@ -404,6 +404,15 @@ pub struct Grant {
     pub(crate) taker: AttemptId,
     /// What was waited for on the way to them.
     pub trips: Trips,
+}
+
+/// A counter that is kept past the numbers of another one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FollowingCounter {
+    /// Its row.
+    pub key: Key,
+    /// The counters of one group lie in one region. A group that cannot be reached delays no other.
+    pub group: u64,
 }
 
 /// Where a counter stands.

@@ -1,6 +1,7 @@
 //! How a counter counts, and the row that says how far. Who hands out its numbers is `leaseholder::counters`.
 
 use bytes::Bytes;
+use meridian_clock::Timestamp;
 use meridian_txn_error::KvError;
 use serde::{Deserialize, Serialize};
 
@@ -78,6 +79,16 @@ impl CountState {
         postcard::to_stdvec(self).unwrap_or_default().into()
     }
 
+    /// The row as a leaseholder writes it. It ends with the time at which a transaction last wrote it, which all readers of the state ignore.
+    pub(crate) fn encode_counted(&self, set_at: Timestamp) -> Bytes {
+        postcard::to_stdvec(&(self, set_at)).unwrap_or_default().into()
+    }
+
+    /// The time in a row of [`Self::encode_counted`].
+    pub(crate) fn set_at(row: &[u8]) -> Option<Timestamp> {
+        postcard::from_bytes::<(CountState, Timestamp)>(row).ok().map(|(_, set_at)| set_at)
+    }
+
     /// From the row.
     ///
     /// # Errors
@@ -146,5 +157,10 @@ mod tests {
         assert_eq!(&state.encode()[..], postcard::to_stdvec(&(138_i64, true)).unwrap());
         assert_eq!(CountState::decode(&state.encode()), Ok(state));
         assert!(CountState::decode(b"").is_err());
+        let (set_at, row) = (Timestamp::from_raw(7), state.encode_counted(Timestamp::from_raw(7)));
+        assert_eq!(
+            (CountState::decode(&row), CountState::set_at(&row), CountState::set_at(&state.encode())),
+            (Ok(state), Some(set_at), None)
+        );
     }
 }

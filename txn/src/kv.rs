@@ -20,7 +20,7 @@ use crate::api::{
 use crate::broadcast::Broadcast;
 use crate::coordinator::notifications::{self, Listener, Publication};
 use crate::coordinator::object_locks::{LockStack, ObjectLocks};
-use crate::coordinator::{Gateway, SessionLocks, Txn, counters, fill, object_locks};
+use crate::coordinator::{Gateway, SessionLocks, Txn, counters, fill, following_counters, object_locks};
 use crate::request::{Request, Response};
 use crate::router::{SpanReads, unexpected};
 
@@ -111,6 +111,7 @@ impl Kv {
     /// Has the rows of the counters that this node leads say exactly how far numbers were given out, so that nobody who leads them next leaves a gap. For a node that
     /// is about to stop.
     pub async fn settle_counters(&self) {
+        self.gateway.pending_raises.flush().await;
         self.gateway.router.leaseholders().settle_all_counters().await;
     }
 
@@ -220,6 +221,23 @@ impl Kv {
     /// Gives the last `unused` numbers of a grant back, but not all of them. They come again if nobody has counted on.
     pub fn give_back<'a>(&'a self, key: &'a Key, grant: &'a Grant, unused: u64) -> BoxFuture<'a, ()> {
         Box::pin(counters::give_back(&self.gateway, key, grant, unused))
+    }
+
+    /// Numbers were taken from the counter at `key`. Raises `followers`, which count by the same rule, past them in the background (S6).
+    /// This and the next do nothing before cluster version 11.
+    pub fn announce_draw(&self, key: &Key, rule: &CountRule, followers: Vec<crate::api::FollowingCounter>) {
+        following_counters::announce_draw(&self.gateway, key, rule, followers);
+    }
+
+    /// Makes the ascending counter at `key` go on above `past`, unless it does already.
+    pub fn raise_counter<'a>(
+        &'a self,
+        session: SessionId,
+        key: &'a Key,
+        rule: &'a CountRule,
+        past: i64,
+    ) -> BoxFuture<'a, Result<crate::api::Trips, KvError>> {
+        Box::pin(following_counters::raise(&self.gateway, session, key, rule, past))
     }
 
     /// Where the counter at `key` stands. From the same version on.

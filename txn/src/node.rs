@@ -77,6 +77,7 @@ impl Kv {
             lease,
             object_locks: GatewayLocks::default(),
             count_queues: Default::default(),
+            pending_raises: Default::default(),
             transaction_ids: Default::default(),
             waits: Waits::default(),
             unknown_commits: Default::default(),

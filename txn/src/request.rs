@@ -408,6 +408,17 @@ pub enum Request {
     WriteKeyPage(Box<PageWrite>),
     /// Which of these rows is another attempt changing, or have a version above `since`? From cluster version 11.
     ChangingRows { keys: Vec<Key>, since: Timestamp },
+    /// Answered with `Done` or `Counted`, or with `Declined` if it is stale (S7). From cluster version 11.
+    Raise(Box<Raise>),
+}
+
+/// Makes the counter at `key` go on above `past`, where another counter stood as of `as_of`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Raise {
+    pub key: Key,
+    pub rule: CountRule,
+    pub past: i64,
+    pub as_of: Timestamp,
 }
 
 impl Request {
@@ -565,7 +576,7 @@ pub(crate) enum Response {
     Commits(PolledCommits),
     /// To `Cuts`.
     Cuts(Vec<Key>),
-    /// To `SplitIfWritten`.
+    /// To `SplitIfWritten`, `Raise`.
     Declined,
     /// To `ChangingRows`.
     ChangingRows(Vec<Key>),

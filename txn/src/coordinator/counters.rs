@@ -88,7 +88,7 @@ pub(crate) async fn standing(gateway: &Arc<Gateway>, session: SessionId, key: &K
 
 /// Sends the request under an attempt of its own, which belongs to the session. So a deadlock is found even if this request waits for a transaction that waits
 /// for the session's own one.
-async fn ask(gateway: &Arc<Gateway>, session: SessionId, key: &Key, request: Request) -> Result<(AttemptId, Response), KvError> {
+pub(super) async fn ask(gateway: &Arc<Gateway>, session: SessionId, key: &Key, request: Request) -> Result<(AttemptId, Response), KvError> {
     let (router, mut tries) = (&gateway.router, 0);
     loop {
         let header = new_header(gateway);

@@ -29,6 +29,7 @@
 //! | `forwarding`, `range_groups` | whether another node leads its first rows; which ranges transactions use together |
 //! | `counters`, `fill` | numbers of counters and entries of a new index, both outside of transactions |
 //! | `count_queues` | combines requests for the numbers of remote counters |
+//! | `following_counters` | raises the counters of other regions after a draw |
 //! | `backup` | versions for backups and rows of restores, also outside of transactions |
 //! | `session_locks` | locks that outlive transactions |
 //! | `object_locks` | the gateway's lease, and locks on tables |
@@ -50,6 +51,7 @@ mod count_queues;
 pub(crate) mod counters;
 mod fetch;
 pub(crate) mod fill;
+pub(crate) mod following_counters;
 mod forget;
 mod forwarding;
 mod held_snapshots;
@@ -140,6 +142,7 @@ pub(crate) struct Gateway {
     pub lease: Arc<OwnersLease>,
     pub object_locks: GatewayLocks,
     pub count_queues: count_queues::CountQueues,
+    pub pending_raises: following_counters::PendingRaises,
     pub notifications: Notifications,
     /// Locked after the lock table.
     pub transaction_ids: Mutex<transaction_ids::IdTable>,
@@ -155,7 +158,7 @@ pub(crate) struct Gateway {
 
 meridian_clock::impl_auto_traits!(Send, Sync for Gateway {
     router, clock, config, protection, counter, owners, lease, object_locks, count_queues, notifications, transaction_ids, waits,
-    unknown_commits, resolved, own_writes, range_groups,
+    unknown_commits, resolved, own_writes, range_groups, pending_raises,
 });
 
 impl Gateway {

@@ -29,6 +29,8 @@
 //! go on. A row that covers more than was given out is set back to what was, when its counter has not been asked for a while and when the node stops. So
 //! a restart leaves no gap, and memory holds only counters in use.
 
+mod raise;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,7 +50,7 @@ use super::read::take_lock;
 use super::write::{Evaluated, Outcome};
 use crate::api::{LockWait, Locking};
 use crate::attempt::NOBODY;
-use crate::counter::{CountRule, CountState};
+use crate::counter::{CountRule, CountState, Numbers};
 use crate::request::{Counted, Header, LANDING_LOCK, Request, Response, Standing, VersionId};
 
 /// Numbers that a row covers beyond those asked for, at least: PostgreSQL logs as many ahead.
@@ -299,9 +301,59 @@ impl Latched {
         Ok(row.map(|row| CountState::decode(row)).transpose()?)
     }
 
+    /// When a transaction last wrote the row. A restored row may name a later time than that of its version.
     fn seen(&self) -> Timestamp {
-        self.newest.as_ref().map_or(Timestamp::ZERO, |version| version.ts)
+        let Some(version) = &self.newest else { return Timestamp::ZERO };
+        version.value.as_deref().and_then(CountState::set_at).map_or(version.ts, |set_at| set_at.min(version.ts))
     }
+
+    /// `before`: the counter in memory, which goes before the row.
+    fn position(&self, before: Option<Counter>) -> Result<Position, Blocked> {
+        let (state, seen) = match &before {
+            Some(counter) => (Some(CountState { last: counter.last, called: true }), counter.seen),
+            None => (self.state()?, self.seen()),
+        };
+        Ok(Position { before, state, seen })
+    }
+
+    /// Gives out `numbers`, the next ones after `position`, with a row that covers them and some more (S1).
+    fn cover(self, key: &Key, taker: AttemptId, position: &Position, rule: &CountRule, numbers: Numbers) -> Result<Outcome, Blocked> {
+        let (from, seen) = (position.state.unwrap_or_else(|| CountState::fresh(rule)), position.seen);
+        let ahead = how_far(position.before.as_ref(), rule, numbers.count);
+        let covered = rule.numbers(from, numbers.count.saturating_add(ahead)).unwrap_or(numbers);
+        let says = if Control::CounterRow.is_off() { from } else { rule.after(&covered) };
+        let Latched { lease, latches, floor, newest } = self;
+        let at = newest.map_or(floor, |version| floor.max(version.ts.next()));
+        if at >= lease.expiration {
+            return Err(Blocked::Lease);
+        }
+        let mut batch = Batch::new();
+        mvcc::put_version(&mut batch, key, at, taker, Some(&says.encode_counted(seen)));
+        let now = Instant::now();
+        let counter = Counter {
+            last: rule.after(&numbers).last,
+            ahead: covered.count - numbers.count,
+            rule: *rule,
+            rests_on: (at, taker),
+            sure: true,
+            seen,
+            taker: (taker, numbers.count),
+            covered: (now, ahead),
+            asked: now,
+            extension: Extension::No,
+        };
+        let after = After { counters: vec![(key.clone(), Says::Covers(Box::new(counter)))], ..After::default() };
+        let response = Response::Counted(Counted { numbers: Some(numbers), seen });
+        Ok(Outcome::Propose(Box::new(Evaluated { lease, latches, batch, after, response })))
+    }
+}
+
+/// Where a latched counter stands.
+struct Position {
+    before: Option<Counter>,
+    /// `None`: it has no row.
+    state: Option<CountState>,
+    seen: Timestamp,
 }
 
 impl Leaseholders {
@@ -325,39 +377,11 @@ impl Leaseholders {
             }
             counters.rewrite(key)
         };
-        let (from, seen) = match &before {
-            Some(counter) => (CountState { last: counter.last, called: true }, counter.seen),
-            None => (latched.state()?.unwrap_or_else(|| CountState::fresh(rule)), latched.seen()),
-        };
-        let Some(numbers) = rule.numbers(from, wanted) else {
-            return Ok(Outcome::Answer(Response::Counted(Counted { numbers: None, seen })));
-        };
-        let ahead = how_far(before.as_ref(), rule, numbers.count);
-        let covered = rule.numbers(from, numbers.count.saturating_add(ahead)).unwrap_or(numbers);
-        let says = if Control::CounterRow.is_off() { from } else { rule.after(&covered) };
-        let Latched { lease, latches, floor, newest } = latched;
-        let at = newest.map_or(floor, |version| floor.max(version.ts.next()));
-        if at >= lease.expiration {
-            return Err(Blocked::Lease);
+        let position = latched.position(before)?;
+        match rule.numbers(position.state.unwrap_or_else(|| CountState::fresh(rule)), wanted) {
+            Some(numbers) => latched.cover(key, header.attempt, &position, rule, numbers),
+            None => Ok(Outcome::Answer(Response::Counted(Counted { numbers: None, seen: position.seen }))),
         }
-        let mut batch = Batch::new();
-        mvcc::put_version(&mut batch, key, at, header.attempt, Some(&says.encode()));
-        let now = Instant::now();
-        let counter = Counter {
-            last: rule.after(&numbers).last,
-            ahead: covered.count - numbers.count,
-            rule: *rule,
-            rests_on: (at, header.attempt),
-            sure: true,
-            seen,
-            taker: (header.attempt, numbers.count),
-            covered: (now, ahead),
-            asked: now,
-            extension: Extension::No,
-        };
-        let after = After { counters: vec![(key.clone(), Says::Covers(Box::new(counter)))], ..After::default() };
-        let response = Response::Counted(Counted { numbers: Some(numbers), seen });
-        Ok(Outcome::Propose(Box::new(Evaluated { lease, latches, batch, after, response })))
     }
 
     /// Answers a [`Request::Count`] if memory covers its numbers and nothing is in its way.
@@ -481,7 +505,7 @@ impl Leaseholders {
         }
         let (mut batch, rests_on) = (Batch::new(), (at, newest.writer));
         let row = if Control::CounterRow.is_off() { from } else { counter.rule.after(&numbers) };
-        mvcc::put_version(&mut batch, key, at, newest.writer, Some(&row.encode()));
+        mvcc::put_version(&mut batch, key, at, newest.writer, Some(&row.encode_counted(counter.seen)));
         let says = Says::Further { more: numbers.count - counter.ahead, rests_on, covered };
         let after = After { counters: vec![(key.clone(), says)], ..After::default() };
         Ok(Outcome::Propose(Box::new(Evaluated { lease, latches, batch, after, response: Response::Done })))
@@ -546,7 +570,7 @@ impl Leaseholders {
         let (mut batch, mut after) = (Batch::new(), After::default());
         for (key, counter) in rows {
             let says = CountState { last: counter.last, called: true };
-            mvcc::put_version(&mut batch, &key, at, counter.rests_on.1, Some(&says.encode()));
+            mvcc::put_version(&mut batch, &key, at, counter.rests_on.1, Some(&says.encode_counted(counter.seen)));
             after.counters.push((key, Says::Exactly));
         }
         if batch.is_empty() {

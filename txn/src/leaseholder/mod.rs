@@ -472,7 +472,7 @@ impl Leaseholders {
                 let _stay = heavy::stay().await;
                 Ok(Response::Cuts(self.stored_cuts(span, *parts as usize)))
             }
-            Request::Count { .. } | Request::Standing { .. } => {
+            Request::Count { .. } | Request::Standing { .. } | Request::Raise(_) => {
                 let outcome = self.change(state, header, request).await;
                 // It may have had to wait for somebody else's lock on the row, and holds it now.
                 state.lock().locks.release_all(header.attempt);
@@ -673,6 +673,7 @@ impl Leaseholders {
             Request::Resolve { target, at, keys } => self.try_resolve(state, *target, *at, keys),
             Request::ResolveSpan { target, at, span } => self.try_resolve_span(state, *target, *at, span, write::RESOLVE_MAX),
             Request::Count { key, rule, wanted } => self.try_count(state, header, key, rule, *wanted),
+            Request::Raise(raise) => self.try_raise(state, header, raise),
             Request::GiveBack { key, unused } => self.try_give_back(state, header, key, *unused),
             Request::Standing { key } => self.try_standing(state, header, key),
             Request::Fill { since, entries } => self.try_fill(state, header, *since, entries),

@@ -51,6 +51,7 @@ pub(super) fn first_key(request: &Request) -> Option<&Key> {
         | Request::FencePage { key, .. }
         | Request::FindPage { key, .. }
         | Request::Standing { key } => Some(key),
+        Request::Raise(raise) => Some(&raise.key),
         Request::WritePage(page) | Request::WriteKeyPage(page) => Some(&page.span.start),
         Request::Spill { writes, .. } => writes.first().map(|write| &write.key),
         Request::UnlockKeys { keys } => keys.first().map(|(key, _)| key),

@@ -18,7 +18,8 @@ use bytes::Bytes;
 use meridian_storage::Key;
 use meridian_storage::mvcc::AttemptId;
 use meridian_txn::api::{
-    Columns, CountRule, CountState, Expect, Get, Got, Grant, KvError, LockStrength, LockWait, Locking, Numbers, SessionId, TxnOptions,
+    Columns, CountRule, CountState, Expect, Get, Got, Grant, KvError, LockStrength, LockWait, Locking, Numbers, SessionId, Trips,
+    TxnOptions,
 };
 use rustc_hash::FxHashMap;
 
@@ -323,8 +324,21 @@ async fn nextval_of_own(
     let state = own.map(|row| CountState::decode(&row)).transpose().map_err(kv_error)?.unwrap_or_else(|| CountState::fresh(&rule));
     let next = rule.numbers(state, 1).ok_or_else(|| at_its_end(relation, sequence))?;
     cx.sequences.forget(relation.id);
+    let counters = Counters::of(relation);
+    // The other regions follow in the same transaction.
+    for (other, state) in counters.rows(rule.after(&next)).into_iter().skip(1).filter(|(other, _)| *other != key).collect::<Vec<_>>() {
+        let own = cx.txn.own_write(&other).flatten().map(|row| CountState::decode(&row)).transpose().map_err(kv_error)?;
+        if own.is_some_and(|own| last_used(own) < last_used(state)) {
+            cx.put(other, state.encode(), Expect::AsRead)?;
+        }
+    }
     cx.put(key, rule.after(&next).encode(), Expect::AsRead)?;
     Ok(next.first)
+}
+
+/// The value below the next one of a sequence with `INCREMENT 1`.
+fn last_used(state: CountState) -> i128 {
+    i128::from(state.last) - i128::from(!state.called)
 }
 
 /// Takes numbers for the rows in hand, a multiple of CACHE.
@@ -340,6 +354,9 @@ async fn take(
     let counting = cx.kv.count(SessionId(cx.session.backend_pid), key, &rule, wanted);
     let grant = cx.cancel.run(counting).await?.map_err(kv_error)?.ok_or_else(|| at_its_end(relation, sequence))?;
     cx.txn.also_waited(grant.trips);
+    if !relation.counter_regions.is_empty() {
+        cx.kv.announce_draw(key, &rule, Counters::of(relation).followers(key));
+    }
     Ok(Cached { version: relation.version, rule, cache, numbers: grant.numbers, used: 0, grant })
 }
 
@@ -370,26 +387,41 @@ async fn setval(oid: Oid, value: i64, called: bool, cx: &mut ExecContext<'_>) ->
     let (key, rows) = (sequence_key(oid), Counters::of(&relation).rows(CountState { last: value, called }));
     // A session that skips ahead of its own last value does not know how far the other regions are. Their counters must not go back.
     let skips_ahead = cx.sequences.current.get(&oid).is_some_and(|current| *current <= value);
-    let (own, _) = counter_of(&relation, cx)?;
+    let (own, rule) = counter_of(&relation, cx)?;
     let forward_only = rows.iter().map(|(key, _)| key).filter(|other| skips_ahead && **other != key && **other != own);
     let compared: Vec<Key> = [&key].into_iter().chain(forward_only).cloned().collect();
     let to_write = |stored: &[Option<CountState>]| -> CounterRows {
-        let used = |state: CountState| i128::from(state.last) - i128::from(!state.called);
         let stored_at = |key: &Key| compared.iter().zip(stored).skip(1).find(|(other, _)| *other == key).and_then(|(_, state)| *state);
-        rows.iter().filter(|(key, state)| stored_at(key).is_none_or(|stored| used(stored) < used(*state))).cloned().collect()
+        rows.iter().filter(|(key, state)| stored_at(key).is_none_or(|stored| last_used(stored) < last_used(*state))).cloned().collect()
     };
     if cx.txn.own_write(&key).is_some() {
         let own_state = |key: &Key| cx.txn.own_write(key).flatten().map(|row| CountState::decode(&row)).transpose();
         let stored = compared.iter().map(own_state).collect::<Result<Vec<_>, _>>().map_err(kv_error)?;
         to_write(&stored).into_iter().try_for_each(|(key, state)| cx.put(key, state.encode(), Expect::AsRead))?;
     } else {
-        change(&compared, cx, &mut |stored| Ok(to_write(stored))).await?;
+        let mut written = CounterRows::new();
+        change(&compared, cx, &mut |stored| {
+            written = to_write(stored);
+            Ok(written.clone())
+        })
+        .await?;
+        let unwritten: Vec<Key> = compared.iter().filter(|key| written.iter().all(|(other, _)| other != *key)).cloned().collect();
+        raise(&unwritten, &rule, value.saturating_sub(i64::from(!called)), cx).await?;
     }
     cx.sequences.forget(oid);
     if called {
         cx.sequences.gave(oid, value);
     }
     Ok(Datum::Int8(value))
+}
+
+/// Makes counters go on above `past`. Their rows may be beyond it already, because a row runs ahead of the numbers that were given out.
+async fn raise(keys: &[Key], rule: &CountRule, past: i64, cx: &mut ExecContext<'_>) -> Result<()> {
+    let (kv, session) = (&cx.kv, SessionId(cx.session.backend_pid));
+    let raises: Vec<_> = keys.iter().map(|key| kv.raise_counter(session, key, rule, past)).collect();
+    let trips = cx.cancel.run(futures::future::try_join_all(raises)).await?.map_err(kv_error)?;
+    cx.txn.also_waited(trips.into_iter().fold(Trips::default(), Trips::beside));
+    Ok(())
 }
 
 type CounterRows = Vec<(Key, CountState)>;

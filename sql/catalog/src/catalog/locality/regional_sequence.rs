@@ -1,6 +1,7 @@
 //! Regional sequences: `WITH (regional_sequences = on)` makes each region draw the values of a table's sequences from a counter of its own.
 //!
-//! With n regions, the one at position `value mod n` *owns* a value, and only its counter gives that value out.
+//! With n regions, the one at position `value mod n` *owns* a value, and only its counter gives that value out. After a draw, the
+//! other counters are raised past it in the background (S6), so values ascend across regions.
 //!
 //! ```text
 //!   sequence_key(oid)                                                  the state that was last set for all regions
@@ -13,7 +14,7 @@
 //! Keys up to a *floor*, the highest key when the owners were assigned, have no owner.
 
 use meridian_storage::Key;
-use meridian_txn::api::{CountRule, CountState};
+use meridian_txn::api::{CountRule, CountState, FollowingCounter};
 
 use super::parameters::value_of;
 use crate::catalog::descriptor::{Oid, RelationDescriptor, RelationKind};
@@ -68,6 +69,13 @@ impl Counters {
             Some(region) => (self.key(*region), CountRule { increment: self.regions.len() as i64, ..rule }),
             None => (sequence_key(self.sequence), rule),
         }
+    }
+
+    /// The counters of all regions but the one at `leader`.
+    pub fn followers(&self, leader: &Key) -> Vec<FollowingCounter> {
+        let group = |region: i32| (u64::from(self.database) << u32::BITS) | u64::from(region.cast_unsigned());
+        let all = self.regions.iter().map(|region| FollowingCounter { key: self.key(*region), group: group(*region) });
+        all.filter(|follower| follower.key != *leader).collect()
     }
 
     /// The rows with which the sequence stands at `state`. Each region goes on with the first value from there that it owns.
