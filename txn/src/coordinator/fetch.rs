@@ -24,13 +24,13 @@ use crate::request::{Header, PointGet, PointRead, PointReply, RangeScan, Reads, 
 use crate::router::{Backoff, Route, SendError, unexpected};
 
 /// A point read on its way.
-struct Wanted {
+pub(super) struct Wanted {
     /// Its place in the caller's list.
-    at: usize,
-    columns: Columns,
-    get: PointGet,
+    pub at: usize,
+    pub columns: Columns,
+    pub get: PointGet,
     /// The caller asked for the lock (and sees all own writes); else C9 did.
-    explicit: bool,
+    pub explicit: bool,
 }
 
 /// Which rows a locking scan at READ COMMITTED returns.
@@ -52,7 +52,8 @@ const VALIDATED_SPANS: usize = 16;
 const VALIDATION_PARTS_MAX: usize = 512;
 
 impl Txn {
-    pub(super) async fn fetch_points(&mut self, gets: Vec<Get>) -> Result<Vec<Got>, KvError> {
+    /// At most `rows` of the keys exist.
+    pub(super) async fn fetch_points(&mut self, gets: Vec<Get>, rows: usize) -> Result<Vec<Got>, KvError> {
         if self.bulk.is_some() && gets.iter().any(|get| self.may_get_spilled(&get.key, get.lock.is_some())) {
             return Box::pin(self.fetch_over_spilled(gets)).await;
         }
@@ -68,6 +69,9 @@ impl Txn {
             && let Some(got) = Box::pin(self.guess_points(&gets)).await
         {
             return Ok(got);
+        }
+        if rows < gets.len() && self.can_return_early(&gets) {
+            return Box::pin(self.fetch_unique(gets, rows)).await;
         }
         Box::pin(self.fetch_many(gets)).await
     }
@@ -267,7 +271,7 @@ impl Txn {
         version.value
     }
 
-    fn take_point(&mut self, want: &Wanted, reply: PointReply, moved_to: &mut Timestamp) -> Result<Got, KvError> {
+    pub(super) fn take_point(&mut self, want: &Wanted, reply: PointReply, moved_to: &mut Timestamp) -> Result<Got, KvError> {
         let key = &want.get.key;
         if let Some(lock) = want.get.lock {
             self.count_if_contended(key, lock, reply.version.map_or(Timestamp::ZERO, |(ts, _)| ts));
@@ -331,7 +335,8 @@ impl Txn {
     /// Counts a lock of a queue, or of a row that was just `written`, against closing its table ahead.
     fn count_if_contended(&self, key: &Key, lock: Locking, written: Timestamp) {
         let is_hot = lock.strength >= LockStrength::NoKeyUpdate && written.plus(CONTENDED_WITHIN) > self.started;
-        if is_hot || lock.wait == LockWait::SkipLocked {
+        // Checks of keys also try their locks without waiting. Only a query asks for unbroken ones.
+        if is_hot || lock.wait == LockWait::SkipLocked && self.unbroken_locks {
             self.gateway.router.leaseholders().count_conflict(key);
         }
     }

@@ -166,6 +166,12 @@ impl Txn {
 
     /// Reads, or locks and reads, many keys at once. Answers in request order. Keys need not be sorted or distinct.
     pub fn get(&mut self, gets: Vec<Get>) -> BoxFuture<'_, Result<Vec<Got>, KvError>> {
+        self.get_at_most(gets, usize::MAX)
+    }
+
+    /// [`Txn::get`] of keys of which at most `rows` exist, because of a unique constraint. Once it has found so many, it may answer that the
+    /// others are absent, without waiting for their ranges and without a lock that the caller can rely on.
+    pub fn get_at_most(&mut self, gets: Vec<Get>, rows: usize) -> BoxFuture<'_, Result<Vec<Got>, KvError>> {
         Box::pin(async move {
             self.count_read(gets.iter().all(|get| get.lock.is_some()));
             self.check_open()?;
@@ -180,7 +186,7 @@ impl Txn {
             self.spill_if_due().await?;
             gets.iter().for_each(|get| self.note_read(&get.key, None));
             gets.iter().filter(|get| get.lock.is_none()).for_each(|get| self.note_overlaid_row(&get.key));
-            let outcome = self.fetch_points(gets).await;
+            let outcome = self.fetch_points(gets, rows).await;
             let outcome = self.check_overlaid_rows(outcome).await;
             // The wait for the answer may have been long, so the snapshot is checked again.
             self.check_snapshot()?;

@@ -19,6 +19,7 @@
 //! | `change_records`, `recording` | records for change streams; their way to the leaseholders |
 //! | `fetch`, `pages`, `reads` | reads; many spans at once; the read set |
 //! | `prefetched_rows`, `private_spans` | reads that need no request: rows that came with their index entries; new tables |
+//! | `unique_lookups` | reads in several regions that return once they have their rows |
 //! | `leaf` | scans that other nodes run for the transaction |
 //! | `constraint_reads` | reads that are validated at every isolation level |
 //! | `absent_keys`, `packed_keys` | unique checks in other regions, of small and of large transactions |
@@ -81,6 +82,7 @@ mod spilled_reads;
 mod storage_owners;
 mod transaction_ids;
 mod trips;
+mod unique_lookups;
 mod waits;
 
 use std::future::Future;

@@ -35,6 +35,13 @@ impl ParallelTrips {
         self.nodes.fetch_max(trips.nodes, Ordering::Relaxed);
         self.regions.fetch_max(trips.regions, Ordering::Relaxed);
     }
+
+    /// Adds requests that were sent at the same time.
+    pub(super) fn include(&mut self, other: ParallelTrips) {
+        self.took(Trips { nodes: other.nodes.into_inner(), regions: other.regions.into_inner() });
+        *self.here.get_mut() += other.here.into_inner();
+        self.rows.get_mut().extend(other.rows.into_inner());
+    }
 }
 
 impl Txn {

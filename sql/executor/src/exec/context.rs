@@ -313,10 +313,15 @@ impl ExecContext<'_> {
 
     /// `Txn::get`, given up on cancellation.
     pub async fn get(&mut self, gets: Vec<Get>) -> Result<Vec<Got>> {
+        self.get_at_most(gets, usize::MAX).await
+    }
+
+    /// `Txn::get_at_most`, given up on cancellation.
+    pub(crate) async fn get_at_most(&mut self, gets: Vec<Get>, rows: usize) -> Result<Vec<Got>> {
         if gets.is_empty() {
             return Ok(Vec::new());
         }
-        let outcome = self.cancel.run(reading(self.functions.monitor(), self.txn.get(gets))).await?;
+        let outcome = self.cancel.run(reading(self.functions.monitor(), self.txn.get_at_most(gets, rows))).await?;
         let found = self.outcome(outcome)?;
         let bytes = found.iter().map(|got| if let Got::Value(Some(value)) = got { value.len() } else { 0 });
         if bytes.sum::<usize>() > LIGHT_BYTES {

@@ -73,12 +73,13 @@ impl ParentLocks {
 }
 
 /// Locks parents of any tables without waiting: in one round, and a second one for the rows behind secondary entries.
-/// Returns whether each key exists; `None` if another transaction holds it.
-pub(super) async fn try_lock(keys: &[(&ParentLocks, Key)], cx: &mut ExecContext<'_>) -> Result<Vec<Option<bool>>> {
+/// Returns whether each key exists; `None` if another transaction holds it. The keys are the possible ones of so many `parents`.
+pub(super) async fn try_lock(keys: &[(&ParentLocks, Key)], parents: usize, cx: &mut ExecContext<'_>) -> Result<Vec<Option<bool>>> {
     let lock = Some(Locking { strength: LockStrength::KeyShare, wait: LockWait::SkipLocked });
     let was_held: Vec<bool> = keys.iter().map(|(_, key)| cx.txn.holds_row(key)).collect();
     let asked: Vec<usize> = (0..keys.len()).filter(|at| !was_held[*at] || keys[*at].0.rows.is_some()).collect();
-    let entries = cx.get(asked.iter().map(|at| Get { key: keys[*at].1.clone(), columns: keys[*at].0.columns(), lock }).collect()).await?;
+    let of_entries = asked.iter().map(|at| Get { key: keys[*at].1.clone(), columns: keys[*at].0.columns(), lock }).collect();
+    let entries = cx.get_at_most(of_entries, parents).await?;
     let (mut found, mut rows) = (vec![Some(true); keys.len()], Vec::new());
     for (at, entry) in asked.into_iter().zip(&entries) {
         let (index, key) = &keys[at];

@@ -116,7 +116,8 @@ impl Parents {
         }
         for round in rounds {
             let (places, keys): (Vec<_>, Vec<_>) = round.into_iter().filter(|(place, _)| !found.contains(place)).unzip();
-            let answers = try_lock(&keys, cx).await?;
+            let count = places.iter().collect::<FxHashSet<_>>().len();
+            let answers = try_lock(&keys, count, cx).await?;
             found.extend(places.iter().zip(&answers).filter(|(_, exists)| **exists == Some(true)).map(|(place, _)| *place));
             // The check of a busy parent will wait for it, and must not hold its other keys then.
             let busy: FxHashSet<_> = places.iter().zip(&answers).filter(|(_, exists)| exists.is_none()).map(|(place, _)| place).collect();

@@ -242,7 +242,8 @@ async fn lock_in_all_regions(
         // The locks are the proof. The lookup's plain reads only choose the key to wait for.
         cx.txn.insist(false);
         let of_row = keys.iter().filter(|(_, row)| *row == busy).map(|(key, _)| key.clone()).collect();
-        let (of_row, got) = Lookup { columns: &Columns::Existence, lock, rows: per_row }.lock(of_row, &mut Vec::new(), cx).await?;
+        let (of_row, got) =
+            Lookup { columns: &Columns::Existence, lock, rows: per_row, is_check: true }.lock(of_row, &mut Vec::new(), cx).await?;
         answers.extend(of_row.into_iter().zip(got));
         keys.retain(|(_, row)| *row > busy);
     }

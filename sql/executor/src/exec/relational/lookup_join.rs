@@ -163,16 +163,17 @@ impl LookupJoin {
         let lock = scan.lock.map(|l| Locking { strength: l.strength, wait: cx.lock_wait(l.wait) });
         let of_first_row = asked.stretches.iter().take(scan.ranges.len()).chain(elsewhere.first().and_then(|(_, others)| others.first()));
         let prefetches = lock.is_none() && row_prefetch::begin(access, of_first_row.map(Stretch::start), cx);
-        let mut entries = read_stretches(access, &asked.stretches, most, lock, cx).await?;
+        let mut entries = read_stretches(access, &asked.stretches, most, lock, None, cx).await?;
         if !elsewhere.is_empty() {
             let there: FxHashSet<usize> = entries.iter().map(|(number, ..)| *number).collect();
             let first = asked.stretches.len();
+            let missing = first - there.len();
             for (row, stretches) in elsewhere {
                 if !wanted[row].iter().all(|number| there.contains(number)) {
                     wanted[row].extend(stretches.into_iter().map(|stretch| asked.number(stretch)));
                 }
             }
-            let more = read_stretches(access, &asked.stretches[first..], most, lock, cx).await?;
+            let more = read_stretches(access, &asked.stretches[first..], most, lock, Some(missing), cx).await?;
             entries.extend(more.into_iter().map(|(number, key, value)| (first + number, key, value)));
         }
         if prefetches {
@@ -227,11 +228,13 @@ fn row_reader(access: &Access) -> &EntryReader {
 }
 
 /// The entries of all stretches, each with the number of its stretch, and without their large values. `most`: of each no more are wanted, from this end.
+/// `missing`: the stretches are the places in other regions of so many rows.
 async fn read_stretches(
     access: &Access,
     stretches: &[Stretch],
     most: Option<(u64, Direction)>,
     lock: Option<Locking>,
+    missing: Option<usize>,
     cx: &mut ExecContext<'_>,
 ) -> Result<Vec<(usize, Key, Bytes)>> {
     let columns = access.reader.dependency();
@@ -245,8 +248,11 @@ async fn read_stretches(
             Stretch::Span(_) => None,
         })
         .collect();
-    let gets = points.iter().map(|(_, key)| Get { key: (*key).clone(), columns: columns.clone(), lock }).collect();
-    let got = cx.get(gets).await?;
+    let keys: Vec<Key> = points.iter().map(|(_, key)| (*key).clone()).collect();
+    let got = match missing {
+        Some(rows) => Box::pin(crate::exec::scan::other_regions::get(keys, &columns, lock, rows, cx)).await?,
+        None => cx.get(keys.into_iter().map(|key| Get { key, columns: columns.clone(), lock }).collect()).await?,
+    };
     for ((number, key), got) in points.iter().zip(got) {
         if let Got::Value(Some(value)) = got {
             entries.push((*number, (*key).clone(), value));

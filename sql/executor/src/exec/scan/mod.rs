@@ -129,6 +129,8 @@ struct Started {
     /// Where the rows may be that are not found in `stretches`, and how many of those are left to be found.
     elsewhere: Vec<Stretch>,
     missing: usize,
+    /// How many rows are left at most. Unlike `missing` it does not count a key that `SKIP LOCKED` has skipped as a row.
+    rows_max: usize,
     /// `stretches` are now those of `elsewhere`.
     in_other_regions: bool,
     /// The absent keys that this scan has locked while it looks for rows in several regions.
@@ -351,6 +353,7 @@ impl ScanOperator {
             in_parts,
             elsewhere,
             missing,
+            rows_max: missing,
             in_other_regions: false,
             absent_keys: Vec::new(),
             together,
@@ -487,7 +490,9 @@ impl Started {
     async fn points(&mut self, cx: &mut ExecContext<'_>) -> Result<Vec<(Key, Bytes)>> {
         let lock = if self.access.primary.is_none() { self.lock } else { None };
         let columns = self.access.reader.dependency();
-        let most = usize::try_from(self.lock_rows).unwrap_or(usize::MAX).min(BATCHED_POINTS_MAX.get()).min(self.fetched_max);
+        let most = usize::try_from(self.lock_rows).unwrap_or(usize::MAX).min(self.fetched_max);
+        // The keys of other regions hold no more rows than are missing, so a limit of that many rows does not divide them.
+        let most = BATCHED_POINTS_MAX.get().min(if self.in_other_regions && self.rows_max <= most { usize::MAX } else { most });
         let mut keys = Vec::new();
         while let Some(Stretch::Point(key)) = self.stretches.front()
             && keys.len() < most
@@ -497,8 +502,12 @@ impl Started {
         }
         let (mut keys, mut got) = match lock.filter(|lock| lock.wait != LockWait::SkipLocked) {
             Some(lock) if self.in_other_regions => {
-                let lookup = other_regions::Lookup { columns: &columns, lock, rows: self.missing };
+                let lookup = other_regions::Lookup { columns: &columns, lock, rows: self.missing, is_check: false };
                 Box::pin(lookup.lock(keys, &mut self.absent_keys, cx)).await?
+            }
+            None if self.in_other_regions => {
+                let got = Box::pin(other_regions::get(keys.clone(), &columns, lock, self.rows_max, cx)).await?;
+                (keys, got)
             }
             waiting => {
                 let goes_on = waiting.is_some() && !self.elsewhere.is_empty();
@@ -523,8 +532,16 @@ impl Started {
             Box::pin(locked::check_points(&keys, &got, self.searched, cx)).await?;
         }
         cx.load_answers(&keys, &mut got, &self.access.reader, lock.is_some()).await?;
+        // A row that this statement has written came from another key.
+        let is_stored =
+            |key: &Key| lock.is_none() || self.elsewhere.is_empty() && !self.in_other_regions || !cx.state.written.contains(key);
+        let rows = keys.iter().zip(&got).filter(|(key, got)| matches!(got, Got::Value(Some(_))) && is_stored(key)).count();
         // What is locked by somebody else is there.
-        self.missing = self.missing.saturating_sub(got.iter().filter(|got| !matches!(got, Got::Value(None))).count());
+        self.missing = self.missing.saturating_sub(rows + got.iter().filter(|got| **got == Got::Skipped).count());
+        self.rows_max = self.rows_max.saturating_sub(rows);
+        if self.in_other_regions && self.rows_max == 0 {
+            self.stretches.clear();
+        }
         Ok(keys
             .into_iter()
             .zip(got)

@@ -1,4 +1,5 @@
-//! Locking reads by key in a `REGIONAL BY ROW` table, for rows that are not in the gateway's region.
+//! Reads by key in a `REGIONAL BY ROW` table, for rows that are not in the gateway's region. They return once they have
+//! found all rows (`Txn::get_at_most`).
 //!
 //! Such a row has one possible key in each region, and every session locks the key in its own region first. A session that waited while it held an absent
 //! key would deadlock with a session of another region, or with the writer that moves the row there. So it releases absent keys before it waits: all of
@@ -21,6 +22,8 @@ pub(in crate::exec) struct Lookup<'a> {
     pub(crate) lock: Locking,
     /// At most this many of the keys exist.
     pub(crate) rows: usize,
+    /// It checks a unique constraint, so it must not rely on one: every region has to answer.
+    pub(crate) is_check: bool,
 }
 
 impl Lookup<'_> {
@@ -60,7 +63,8 @@ impl Lookup<'_> {
     }
 
     async fn read(&self, keys: Vec<Key>, wait: LockWait, got: &mut BTreeMap<Key, Got>, cx: &mut ExecContext<'_>) -> Result<()> {
-        let answers = cx.get(gets(&keys, self.columns, Some(Locking { wait, ..self.lock }))).await?;
+        let missing = if self.is_check { usize::MAX } else { self.rows.saturating_sub(got.values().filter(|got| is_row(got)).count()) };
+        let answers = cx.get_at_most(gets(&keys, self.columns, Some(Locking { wait, ..self.lock })), missing).await?;
         got.extend(keys.into_iter().zip(answers));
         Ok(())
     }
@@ -68,6 +72,22 @@ impl Lookup<'_> {
     fn has_all(&self, got: &BTreeMap<Key, Got>) -> bool {
         got.values().filter(|got| is_row(got)).count() >= self.rows
     }
+}
+
+/// Reads `keys`, of which at most `rows` exist. Answers in their order.
+pub(in crate::exec) async fn get(
+    keys: Vec<Key>,
+    columns: &Columns,
+    lock: Option<Locking>,
+    rows: usize,
+    cx: &mut ExecContext<'_>,
+) -> Result<Vec<Got>> {
+    let Some(lock) = lock.filter(|lock| lock.wait != LockWait::SkipLocked) else {
+        return cx.get_at_most(gets(&keys, columns, lock), rows).await;
+    };
+    let (sorted, got) = Box::pin(Lookup { columns, lock, rows, is_check: false }.lock(keys.clone(), &mut Vec::new(), cx)).await?;
+    let got: BTreeMap<Key, Got> = sorted.into_iter().zip(got).collect();
+    Ok(keys.iter().map(|key| got.get(key).cloned().unwrap_or(Got::Skipped)).collect())
 }
 
 fn gets(keys: &[Key], columns: &Columns, lock: Option<Locking>) -> Vec<Get> {

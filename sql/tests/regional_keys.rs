@@ -1,0 +1,185 @@
+//! Lookups by a unique key that do not wait for every region, and regional sequences that follow each other.
+
+use std::time::Duration;
+
+use meridian_txn::solo::REGIONS;
+use tokio::time::{Instant, sleep};
+
+use crate::client::{Client, Gateways, simulated};
+use crate::regions::place;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// A client in each of America, Europe and Asia.
+async fn three_regions(schema: &str) -> (Gateways, [Client; 3]) {
+    let gateways = Gateways::start(21).await;
+    let mut clients = [gateways.client(0).await, gateways.client(1).await, gateways.client(2).await];
+    for (action, region) in ["primary", "add", "add"].into_iter().zip(REGIONS) {
+        clients[0].all(&format!("alter database defaultdb {action} region \"{region}\"")).await;
+    }
+    clients[0].all(schema).await;
+    place(&gateways).await;
+    (gateways, clients)
+}
+
+/// Nothing gets from America to Asia. Asia's answers to America are lost too.
+fn cut_off_asia(gateways: &Gateways) {
+    gateways.cluster.set_cut(Some((gateways.nodes[0].node(), gateways.nodes[2].node())));
+}
+
+async fn value(client: &mut Client, query: &str) -> i64 {
+    client.run(query).await.expect("runs")[0][0].parse().expect("a number")
+}
+
+const CUSTOMERS: &str = "create table customer (id int primary key, email text unique, n int) locality regional by row; \
+    create table sale (id uuid primary key default gen_random_uuid(), customer int references customer) locality regional by row; \
+    insert into customer (id, email, n, crdb_region) values (1, 'a', 0, 'us-east'), (2, 'b', 0, 'eu-west'), (3, 'c', 0, 'ap-south')";
+
+#[test]
+fn a_lookup_does_not_wait_for_a_region_without_its_row() {
+    simulated(async {
+        let (gateways, [mut america, _, mut asia]) = three_regions(CUSTOMERS).await;
+        america.all("insert into sale (customer) values (2)").await;
+        cut_off_asia(&gateways);
+        for level in ["serializable", "repeatable read", "read committed"] {
+            for statement in [
+                "select id from customer where id = 2",
+                "select id from customer where email = 'b' and n >= 0",
+                "select max(id) from customer where id in (1, 2)",
+                "select id from customer where id = 2 limit 1 for update",
+                "select id from customer where id = 2 for update skip locked",
+                "select id from customer where email = 'b' for share",
+                "select (select c.id from customer c where c.id = v) from generate_series(2, 2) v",
+                "update customer set n = n + 1 where id = 2 returning id",
+                "insert into sale (customer) values (2) returning customer",
+            ] {
+                let began = Instant::now();
+                america.all(&format!("begin isolation level {level}")).await;
+                assert_eq!(value(&mut america, statement).await, 2, "{level}: {statement}");
+                // A commit that writes validates what the transaction has read.
+                america.all("update customer set n = n + 1 where id = 1; commit").await;
+                assert!(began.elapsed() < SECOND, "{level}: {statement} took {:?}", began.elapsed());
+            }
+        }
+        assert!(america.run("select id from customer where id in (2, 4)").await.is_err(), "Asia may have the other row");
+        gateways.cluster.set_cut(None);
+        asia.all("update customer set crdb_region = 'ap-south' where id = 2").await;
+    });
+}
+
+#[test]
+fn the_locks_of_dropped_requests_end_with_the_savepoint_or_the_transaction() {
+    simulated(async {
+        let (gateways, [mut america, ..]) = three_regions(CUSTOMERS).await;
+        for (end, rest) in [("rollback to s", "commit"), ("commit", "select 1"), ("rollback", "select 1")] {
+            america.all("begin; savepoint s; select from customer where id = 2 for update").await;
+            america.all(&format!("select from customer where id = 3 for update; select pg_sleep(1); {end}")).await;
+            sleep(SECOND).await;
+            assert_eq!(gateways.nodes[0].locks().await.len(), 0, "{end}");
+            america.all(rest).await;
+        }
+    });
+}
+
+/// The rows that America finds in the two other regions.
+async fn rows_found() -> i64 {
+    let (_gateways, [mut america, ..]) = three_regions(CUSTOMERS).await;
+    value(&mut america, "select count(n) from customer where id in (1, 2, 3, 4)").await
+}
+
+#[test]
+fn a_lookup_of_several_rows_waits_for_all_of_them() {
+    simulated(async { assert_eq!(rows_found().await, 3) });
+}
+
+#[test]
+fn a_row_that_the_statement_has_moved_is_not_taken_for_a_missing_one() {
+    simulated(async {
+        let (_gateways, [mut america, ..]) = three_regions(CUSTOMERS).await;
+        let moved = america.run("update customer set crdb_region = 'eu-west', n = n + 1 where id in (1, 3) returning id").await;
+        assert_eq!(moved.expect("runs"), [["1"], ["3"]]);
+    });
+}
+
+const EVENTS: &str = "create table event (id bigserial primary key) with (regional_sequences = on) locality regional by row";
+const DRAW: &str = "select nextval('event_id_seq')";
+const DRAW_MANY: &str = "select max(nextval('event_id_seq')) from generate_series(1, 500)";
+
+#[test]
+fn values_ascend_across_regions_and_only_draws_move_a_counter() {
+    simulated(async {
+        let (gateways, mut clients) = three_regions(EVENTS).await;
+        let mut last = 0;
+        for (region, pause) in [(1, 1), (2, 1), (0, 60), (2, 1), (1, 60)] {
+            let (trips, first) = (gateways.nodes[region].trips().1, value(&mut clients[region], DRAW).await);
+            assert!(last < first && first <= last + 3, "{first} after {last}");
+            last = value(&mut clients[region], DRAW_MANY).await;
+            assert!(first == 1 || gateways.nodes[region].trips().1 <= trips + 1, "only the lookup of the range may take a trip");
+            sleep(pause * SECOND).await;
+        }
+        assert_eq!(value(&mut clients[0], "select last_value from event_id_seq").await, last);
+
+        clients[0].all("begin; truncate event restart identity; insert into event select from generate_series(1, 10); commit").await;
+        assert!(value(&mut clients[1], DRAW).await > value(&mut clients[1], "select max(id) from event").await);
+        sleep(SECOND).await;
+        // The rows of the other counters run ahead of this value.
+        let set = value(&mut clients[1], "select setval('event_id_seq', currval('event_id_seq') + 20)").await;
+        assert!(value(&mut clients[2], DRAW).await > set);
+    });
+}
+
+#[test]
+fn a_region_that_is_cut_off_delays_no_draw_and_follows_later() {
+    simulated(async {
+        let (gateways, [mut america, mut europe, mut asia]) = three_regions(EVENTS).await;
+        cut_off_asia(&gateways);
+        let (began, last) = (Instant::now(), value(&mut america, DRAW_MANY).await);
+        assert!(began.elapsed() < SECOND / 10);
+        sleep(SECOND).await;
+        gateways.cluster.set_cut(None);
+        sleep(20 * SECOND).await;
+        assert!(value(&mut asia, DRAW).await > last && value(&mut europe, DRAW).await > last);
+    });
+}
+
+/// Europe restarts the sequence while America's raise of Asia is delayed. Returns Asia's next value.
+async fn value_after_a_late_raise() -> i64 {
+    let (gateways, [mut america, mut europe, mut asia]) = three_regions(EVENTS).await;
+    europe.all("select last_value from event_id_seq").await;
+    cut_off_asia(&gateways);
+    america.all(DRAW_MANY).await;
+    sleep(SECOND / 5).await;
+    europe.all("select setval('event_id_seq', 1)").await;
+    gateways.cluster.set_cut(None);
+    sleep(20 * SECOND).await;
+    value(&mut asia, DRAW).await
+}
+
+#[test]
+fn a_late_raise_does_not_undo_a_setval() {
+    simulated(async { assert_eq!(value_after_a_late_raise().await, 2) });
+}
+
+#[cfg(debug_assertions)]
+mod controls {
+    use meridian_clock::controls::{Control, switch_off};
+
+    use super::*;
+
+    #[test]
+    fn stale_raises() {
+        simulated(async {
+            // The switch ends with the thread of this test.
+            std::mem::forget(switch_off(&[Control::StaleRaises]));
+            assert!(value_after_a_late_raise().await > 500);
+        });
+    }
+
+    #[test]
+    fn complete_lookups() {
+        simulated(async {
+            std::mem::forget(switch_off(&[Control::CompleteLookups]));
+            assert!(rows_found().await < 3);
+        });
+    }
+}
