@@ -87,6 +87,7 @@ impl Workload {
         let setting = Setting {
             regions: plan.overrides.needs_regions() || plan.regions > 1 && rng.random_bool(0.5),
             sessions: SESSIONS_MIN + plan.clients,
+            has_faults: !plan.faults.is_empty(),
         };
         let mixes: [&[Level]; 5] = [&[Level::ReadCommitted], &[Level::RepeatableRead], &[Level::Serializable], &Level::ALL, &Level::ALL];
         let mix = mixes[rng.random_range(0..mixes.len())];
