@@ -36,6 +36,7 @@ mod ingestion;
 mod isolation;
 mod literals;
 mod local_cluster;
+mod local_reads;
 mod logical_replication;
 mod lost_majority;
 mod lost_region;

@@ -22,7 +22,7 @@ const OPENING_MAX: usize = 32;
 
 /// How a transaction ended that the server let through.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Done {
+pub enum Done {
     /// Committed.
     Committed,
     /// Rolled back, as the workload asks for.
