@@ -273,9 +273,10 @@ impl Txn {
 
     pub(super) fn take_point(&mut self, want: &Wanted, reply: PointReply, moved_to: &mut Timestamp) -> Result<Got, KvError> {
         let key = &want.get.key;
-        if let Some(lock) = want.get.lock {
-            self.count_if_contended(key, lock, reply.version.map_or(Timestamp::ZERO, |(ts, _)| ts));
-        }
+        // Checks of keys do not wait either, but they lock weakly, or where no row is.
+        let takes_job = want.get.lock.is_some_and(|lock| lock.wait == LockWait::SkipLocked && lock.strength >= LockStrength::NoKeyUpdate);
+        let written = reply.version.map_or(Timestamp::ZERO, |(ts, _)| ts);
+        self.count_if_contended(key, want.get.lock, written, takes_job && (reply.skipped || reply.value.is_some()));
         if reply.skipped {
             return Ok(Got::Skipped);
         }
@@ -332,11 +333,9 @@ impl Txn {
         }))
     }
 
-    /// Counts a lock of a queue, or of a row that was just `written`, against closing its table ahead.
-    fn count_if_contended(&self, key: &Key, lock: Locking, written: Timestamp) {
-        let is_hot = lock.strength >= LockStrength::NoKeyUpdate && written.plus(CONTENDED_WITHIN) > self.started;
-        // Checks of keys also try their locks without waiting. Only a query asks for unbroken ones.
-        if is_hot || lock.wait == LockWait::SkipLocked && self.unbroken_locks {
+    /// Counts against closing a table ahead the lock of a row that was just `written`, and any read of a queue.
+    fn count_if_contended(&self, key: &Key, lock: Option<Locking>, written: Timestamp, is_queue: bool) {
+        if is_queue || lock.is_some_and(|lock| lock.strength >= LockStrength::NoKeyUpdate && written.plus(CONTENDED_WITHIN) > self.started) {
             self.gateway.router.leaseholders().count_conflict(key);
         }
     }
@@ -652,12 +651,11 @@ impl Txn {
         }
         self.seen = self.seen.max(reply.newest);
         self.hint = self.hint.max(reply.hint);
-        if let Some(lock) = part.lock {
-            self.count_if_contended(&stretch.start, lock, reply.locked.iter().map(|row| row.version.0).max().unwrap_or_default());
-        }
         // A statement may compute for long over few rows: those are read again in no time.
         self.long_reads |= heavy::is_heavy() && (reply.resume.is_some() || reply.handed.is_some() || reply.rows.len() >= LONG_ROWS);
         let skips = part.lock.is_some_and(|l| l.wait == LockWait::SkipLocked);
+        let written = reply.locked.iter().map(|row| row.version.0).max().unwrap_or_default();
+        self.count_if_contended(&stretch.start, part.lock, written, skips);
         // SKIP LOCKED asks for an inconsistent view; only the rows that it took are depended on.
         let recorded = self.records_reads() && !skips;
         if recorded || self.insists {
