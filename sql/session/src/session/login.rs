@@ -7,10 +7,6 @@ use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError, SqlState};
 use crate::rights::Members;
 
-/// The role whose members see what superusers see of the cluster's doings.
-#[cfg(test)]
-const MONITOR: &str = "pg_monitor";
-
 /// A role that may log in.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Login {
@@ -22,13 +18,7 @@ pub struct Login {
     pub roles: BTreeSet<String>,
 }
 
-impl Login {
-    /// Whether it may see data, statements and keys of everybody on the pages for operators.
-    #[cfg(test)]
-    pub(crate) fn may_monitor(&self) -> bool {
-        self.superuser || self.roles.contains(MONITOR)
-    }
-}
+impl Login {}
 
 impl Database {
     /// What is known of a role; `None` if there is none of this name that may log in.

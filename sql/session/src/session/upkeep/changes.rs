@@ -19,7 +19,7 @@ use meridian_txn::api::TxnOptions;
 use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
 
-use super::{OwnedTasks, present_catalog, serve_jobs, table_name};
+use super::{present_catalog, table_name};
 use crate::catalog::descriptor::{DEFAULT_DATABASE_OID, Oid, ROOT_ROLE_OID, RelationDescriptor};
 use crate::catalog::locality::is_confined;
 use crate::catalog::snapshot::CatalogSnapshot;
@@ -59,14 +59,6 @@ impl Written {
 pub struct Changes(Mutex<FxHashMap<Oid, Written>>);
 
 impl Changes {
-    /// A statement has written rows.
-    #[cfg(test)]
-    pub(crate) fn of_statement(&self, plan: &Plan, rows: u64) {
-        if let Some((table, sign)) = written(plan) {
-            self.count(table, Written { rows, growth: sign * rows.cast_signed() });
-        }
-    }
-
     /// Rows of a table were written.
     pub(crate) fn add(&self, table: Oid, rows: u64) {
         self.count(table, Written { rows, growth: 0 });
@@ -174,14 +166,6 @@ impl Thresholds {
 /// The settings that hold for a database's tables while nobody is connected.
 pub(super) fn settings_of(catalog: &CatalogSnapshot, database: Oid) -> Settings {
     Settings::at_start(&at_login(catalog, ROOT_ROLE_OID, database), &[]).unwrap_or_default()
-}
-
-/// Analyzes the tables that this gateway writes, for as long as the future lives. [`super::start`] includes it.
-#[cfg(test)]
-pub(crate) async fn run(database: &Arc<Database>) {
-    let tasks = OwnedTasks::default();
-    serve_jobs(database, &tasks.0, &[JobKind::Analyze]);
-    watch(database).await;
 }
 
 /// Submits a job for each table that has changed enough.
