@@ -22,7 +22,7 @@ async fn three_regions(schema: &str) -> (Gateways, [Client; 3]) {
     (gateways, clients)
 }
 
-/// Nothing gets from America to Asia. Asia's answers to America are lost too.
+/// Nothing gets from America to Asia, until America finds the way through Europe.
 fn cut_off_asia(gateways: &Gateways) {
     gateways.cluster.set_cut(Some((gateways.nodes[0].node(), gateways.nodes[2].node())));
 }
@@ -38,9 +38,8 @@ const CUSTOMERS: &str = "create table customer (id int primary key, email text u
 #[test]
 fn a_lookup_does_not_wait_for_a_region_without_its_row() {
     simulated(async {
-        let (gateways, [mut america, _, mut asia]) = three_regions(CUSTOMERS).await;
-        america.all("insert into sale (customer) values (2)").await;
-        cut_off_asia(&gateways);
+        let (gateways, [mut america, ..]) = three_regions(CUSTOMERS).await;
+        gateways.cluster.kill(gateways.nodes[2].node(), 3600 * SECOND);
         for level in ["serializable", "repeatable read", "read committed"] {
             for statement in [
                 "select id from customer where id = 2",
@@ -49,7 +48,7 @@ fn a_lookup_does_not_wait_for_a_region_without_its_row() {
                 "select id from customer where id = 2 limit 1 for update",
                 "select id from customer where id = 2 for update skip locked",
                 "select id from customer where email = 'b' for share",
-                "select (select c.id from customer c where c.id = v) from generate_series(2, 2) v",
+                "select c.id from generate_series(2, 2) v join customer c on c.id = v",
                 "update customer set n = n + 1 where id = 2 returning id",
                 "insert into sale (customer) values (2) returning customer",
             ] {
@@ -62,8 +61,6 @@ fn a_lookup_does_not_wait_for_a_region_without_its_row() {
             }
         }
         assert!(america.run("select id from customer where id in (2, 4)").await.is_err(), "Asia may have the other row");
-        gateways.cluster.set_cut(None);
-        asia.all("update customer set crdb_region = 'ap-south' where id = 2").await;
     });
 }
 
@@ -111,10 +108,11 @@ fn values_ascend_across_regions_and_only_draws_move_a_counter() {
         let (gateways, mut clients) = three_regions(EVENTS).await;
         let mut last = 0;
         for (region, pause) in [(1, 1), (2, 1), (0, 60), (2, 1), (1, 60)] {
-            let (trips, first) = (gateways.nodes[region].trips().1, value(&mut clients[region], DRAW).await);
+            let first = value(&mut clients[region], DRAW).await;
+            let trips = gateways.nodes[region].trips().1;
             assert!(last < first && first <= last + 3, "{first} after {last}");
             last = value(&mut clients[region], DRAW_MANY).await;
-            assert!(first == 1 || gateways.nodes[region].trips().1 <= trips + 1, "only the lookup of the range may take a trip");
+            assert_eq!(gateways.nodes[region].trips().1, trips);
             sleep(pause * SECOND).await;
         }
         assert_eq!(value(&mut clients[0], "select last_value from event_id_seq").await, last);

@@ -36,6 +36,11 @@ impl ParallelTrips {
         self.regions.fetch_max(trips.regions, Ordering::Relaxed);
     }
 
+    /// For some of the requests, which count only if [`Self::include`] adds them.
+    pub(super) fn for_part(&self) -> ParallelTrips {
+        ParallelTrips { mapping: self.mapping.clone(), ..ParallelTrips::default() }
+    }
+
     /// Adds requests that were sent at the same time.
     pub(super) fn include(&mut self, other: ParallelTrips) {
         self.took(Trips { nodes: other.nodes.into_inner(), regions: other.regions.into_inner() });

@@ -20,42 +20,62 @@ use meridian_storage::{Key, Span};
 use super::Txn;
 use super::fetch::Wanted;
 use super::trips::{ParallelTrips, send_read};
-use crate::api::{Get, Got, KvError, LockWait};
+use crate::api::{Get, Got, KvError, LockWait, Trips};
 use crate::request::{Header, PointGet, PointReply, Request, Response};
 use crate::router::{Backoff, Route, Router, SendError, unexpected};
 
 /// The keys of one range.
 struct Part {
-    /// Those of the requests that were sent.
-    routes: Vec<Route>,
-    /// Ascending by key.
+    route: Route,
     wanted: Vec<Wanted>,
+    backoff: Backoff,
+    /// What earlier tries for these keys have taken.
+    retried: Trips,
     trips: ParallelTrips,
-    /// One for each of `wanted`, once all are answered.
+    /// One for each of `wanted`, once it is answered.
     replies: Vec<PointReply>,
+}
+
+/// What a request for a [`Part`] ends with.
+enum Asked {
+    Answered(Box<Part>),
+    /// Its keys must be asked for again, in these parts.
+    Again(Vec<Part>),
 }
 
 impl Part {
     /// Each part retries by itself, so that a range that does not answer holds up no other.
-    async fn ask(mut self, router: &Router, past: bool, header: &Header, mut route: Route) -> Result<Part, KvError> {
-        let mut backoff = Backoff::new();
-        loop {
-            let left = &self.wanted[self.replies.len()..];
-            let count = 1 + left.iter().skip(1).take_while(|want| route.span.contains(&want.get.key)).count();
-            let gets = left.iter().take(count).map(|want| want.get.clone()).collect();
-            match send_read(router, past, &route, header, Request::Get { gets }, &self.trips).await {
-                Ok(Response::Points(replies)) if replies.len() == count => self.replies.extend(replies),
-                Ok(other) => return Err(unexpected(&other)),
-                Err(SendError::Kv(error)) => return Err(error),
-                Err(SendError::Stale | SendError::Unknown(_) | SendError::NoAnswer(_)) => {
-                    backoff.pause_at(router, &self.wanted[self.replies.len()].get.key, "a range does not answer").await?;
-                }
+    async fn ask(mut self, router: &Router, past: bool, header: &Header) -> Result<Asked, KvError> {
+        let gets = self.wanted.iter().map(|want| want.get.clone()).collect();
+        match send_read(router, past, &self.route, header, Request::Get { gets }, &self.trips).await {
+            Ok(Response::Points(replies)) if replies.len() == self.wanted.len() => Ok(Asked::Answered(Box::new(Part { replies, ..self }))),
+            Ok(other) => Err(unexpected(&other)),
+            Err(SendError::Kv(error)) => Err(error),
+            Err(SendError::Stale | SendError::Unknown(_) | SendError::NoAnswer(_)) => {
+                let first = self.wanted.first().map_or(&self.route.span.start, |want| &want.get.key);
+                self.backoff.pause_at(router, first, "a range does not answer").await?;
+                let retried = self.retried.and(self.route.looked_up).and(router.distance(&self.route));
+                let mut parts = divide(router, self.wanted, &self.trips).await?;
+                parts.iter_mut().for_each(|part| (part.backoff, part.retried) = (self.backoff.clone(), retried));
+                Ok(Asked::Again(parts))
             }
-            self.routes.push(route);
-            let Some(next) = self.wanted.get(self.replies.len()) else { return Ok(self) };
-            route = router.route(&next.get.key).await?;
         }
     }
+}
+
+/// Groups keys by range. The parts prefetch rows if `trips` does.
+async fn divide(router: &Router, wanted: Vec<Wanted>, trips: &ParallelTrips) -> Result<Vec<Part>, KvError> {
+    let groups = router.group(&wanted.iter().map(|want| &want.get.key).collect::<Vec<_>>()).await?;
+    let mut wanted: Vec<Option<Wanted>> = wanted.into_iter().map(Some).collect();
+    let part = |(route, at): (Route, Vec<usize>)| Part {
+        route,
+        wanted: at.into_iter().filter_map(|at| wanted[at].take()).collect(),
+        backoff: Backoff::new(),
+        retried: Trips::default(),
+        trips: trips.for_part(),
+        replies: Vec::new(),
+    };
+    Ok(groups.into_iter().map(part).collect())
 }
 
 impl Txn {
@@ -85,12 +105,14 @@ impl Txn {
             return Ok(results);
         }
         let locked: Vec<(usize, Key)> = wanted.iter().filter(|want| want.explicit).map(|want| (want.at, want.get.key.clone())).collect();
-        let parts = self.divide(wanted).await?;
         let mut trips = self.parallel_reads();
+        let parts = divide(&self.gateway.router, wanted, &trips).await?;
+        parts.iter().for_each(|part| self.before_lock_requests(part));
         let (parts, has_all) = self.ask_until(parts, missing).await?;
+        self.also_waited(parts.iter().fold(Trips::default(), |longest, part| longest.beside(part.retried)));
         let (mut is_taken, mut moved_to) = (vec![false; results.len()], Timestamp::ZERO);
-        for Part { routes, wanted, trips: own_trips, replies } in parts {
-            routes.iter().for_each(|route| self.count(route));
+        for Part { route, wanted, trips: own_trips, replies, .. } in parts {
+            self.count(&route);
             trips.include(own_trips);
             for (want, reply) in wanted.iter().zip(replies) {
                 if !has_all || self.is_row(want, &reply) {
@@ -104,40 +126,38 @@ impl Txn {
         Ok(results)
     }
 
-    /// Groups keys by range, and records the locks that are about to be requested.
-    async fn divide(&mut self, mut wanted: Vec<Wanted>) -> Result<Vec<(Route, Part)>, KvError> {
-        wanted.sort_by(|a, b| a.get.key.cmp(&b.get.key));
-        let groups = self.gateway.router.group(&wanted.iter().map(|want| &want.get.key).collect::<Vec<_>>()).await?;
-        let (mut wanted, mut parts): (Vec<Option<Wanted>>, _) = (wanted.into_iter().map(Some).collect(), Vec::new());
-        for (route, at) in groups {
-            let wanted: Vec<Wanted> = at.into_iter().filter_map(|at| wanted[at].take()).collect();
-            for (key, lock) in wanted.iter().filter_map(|want| Some((&want.get.key, want.get.lock?))) {
-                self.enter();
-                self.note_lock_request();
-                self.log_lock(key, lock.strength, false);
-                if !self.locked.iter().any(|span| span.contains(key)) {
-                    // A stale route may cover thousands of ranges, and a dropped request never learns that.
-                    let index = Span::prefix(key.slice(..key.len().min(INDEX_PREFIX_BYTES)));
-                    self.locked.push(route.span.intersect(&index).filter(|span| span.contains(key)).unwrap_or(index));
-                }
+    /// Records the locks that are about to be requested.
+    fn before_lock_requests(&mut self, part: &Part) {
+        for (key, lock) in part.wanted.iter().filter_map(|want| Some((&want.get.key, want.get.lock?))) {
+            self.enter();
+            self.note_lock_request();
+            self.log_lock(key, lock.strength, false);
+            if !self.locked.iter().any(|span| span.contains(key)) {
+                // A stale route may cover thousands of ranges, and a dropped request never learns that.
+                let index = Span::prefix(key.slice(..key.len().min(INDEX_PREFIX_BYTES)));
+                self.locked.push(part.route.span.intersect(&index).filter(|span| span.contains(key)).unwrap_or(index));
             }
-            parts.push((route, Part { routes: Vec::new(), wanted, trips: self.parallel_reads(), replies: Vec::new() }));
         }
-        Ok(parts)
     }
 
     /// Returns the parts that have `rows` rows between them and `true`, or else all parts and `false`.
-    async fn ask_until(&self, parts: Vec<(Route, Part)>, rows: usize) -> Result<(Vec<Part>, bool), KvError> {
+    async fn ask_until(&self, parts: Vec<Part>, rows: usize) -> Result<(Vec<Part>, bool), KvError> {
         let (router, header, past) = (&self.gateway.router, self.header(), self.options.as_of.is_some());
-        let mut asked: FuturesUnordered<_> = parts.into_iter().map(|(route, part)| part.ask(router, past, &header, route)).collect();
+        let mut asked: FuturesUnordered<_> = parts.into_iter().map(|part| part.ask(router, past, &header)).collect();
         let rows_of = |part: &Part| part.wanted.iter().zip(&part.replies).filter(|(want, reply)| self.is_row(want, reply)).count();
         self.guarded(pin!(async {
             let (mut answered, mut found, mut unavailable) = (Vec::new(), 0, None);
             while let Some(part) = asked.next().await {
                 match part {
-                    Ok(part) => {
+                    Ok(Asked::Answered(part)) => {
                         found += rows_of(&part);
-                        answered.push(part);
+                        answered.push(*part);
+                    }
+                    Ok(Asked::Again(parts)) => {
+                        for part in parts {
+                            asked.push(part.ask(router, past, &header));
+                        }
+                        continue;
                     }
                     Err(error @ KvError::Unavailable(_)) => unavailable = Some(error),
                     Err(error) => return Err(error),

@@ -9,6 +9,7 @@ use super::{CALL_TIMEOUT, ELECTION_PATIENCE, NEWS_CHECK, Router, UNREACHABLE_AFT
 use crate::api::KvError;
 
 /// Paces retries: exponential, jittered, with a deadline.
+#[derive(Clone)]
 pub(crate) struct Backoff {
     deadline: Instant,
     pause: Duration,
