@@ -343,7 +343,7 @@ mod controls_of_regions {
 
     #[test]
     fn key_claims() {
-        assert_needs(Control::KeyClaims, 1, scenario("regional_keys", Level::ReadCommitted), "audit of a constraint");
+        assert_needs(Control::KeyClaims, 2, scenario("regional_keys", Level::ReadCommitted), "audit of a constraint");
     }
 
     #[test]
