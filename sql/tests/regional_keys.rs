@@ -181,3 +181,21 @@ mod controls {
         });
     }
 }
+
+/// A write goes to the leaseholder in any case, so it must save the same trips where a replica answers reads.
+#[test]
+fn local_reads_add_no_trip_to_an_update() {
+    simulated(async {
+        let schema = "create table total (id int primary key, n int); insert into total values (1, 0); alter database defaultdb set local_reads = on";
+        let (gateways, [_, mut europe, _]) = three_regions(schema).await;
+        let mut trips = Vec::new();
+        for _ in 0..4 {
+            sleep(10 * SECOND).await;
+            europe.all("table total").await;
+            let before = gateways.nodes[1].trips().1;
+            europe.all("update total set n = n + 1 where id = 1").await;
+            trips.push(gateways.nodes[1].trips().1 - before);
+        }
+        assert_eq!(trips.last(), Some(&1), "{trips:?}");
+    });
+}

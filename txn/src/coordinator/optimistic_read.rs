@@ -77,13 +77,17 @@ impl Txn {
         let lays = self.bulk.is_some() || self.wrote_bulk;
         // At READ COMMITTED plain reads must agree with each other at the snapshot, and only a lock reads the newest version.
         let is_validated = self.records_reads() || !self.is_strict() && lock.is_some() && !self.unbroken_locks;
-        writes && !lays && is_validated && self.reads.point(key).is_none() && !self.buffer.writes(key)
+        // A replica that has closed the snapshot answers a plain read for certain.
+        let saves_trip = lock.is_some() || !self.gateway.router.is_closed_here(key, self.read_ts);
+        writes && saves_trip && !lays && is_validated && self.reads.point(key).is_none() && !self.buffer.writes(key)
     }
 
-    /// Whether another region leads `key`, as far as this gateway knows, and no replica here can answer for it.
+    /// Whether another region leads `key`, as far as this gateway knows, and no replica here can answer for it. `local_reads` makes no
+    /// difference: locks and writes still go to the leaseholder, and must save the same trips as without it.
     pub fn is_in_other_region(&self, key: &Key) -> bool {
         let router = &self.gateway.router;
-        router.distance_of(key).regions > 0 && !router.is_closed_here(key, self.read_ts)
+        let is_answered_here = || (self.options.as_of.is_some() || router.is_global(key)) && router.is_closed_here(key, self.read_ts);
+        router.distance_of(key).regions > 0 && !is_answered_here()
     }
 
     /// What the replica on this node has of keys that are led in another region, or one on another node of this region.
