@@ -127,6 +127,7 @@ impl Chooser {
 
     async fn store(&self, kv: &Kv, chosen: &BTreeSet<Key>) -> Result<(), KvError> {
         let mut txn = kv.begin(TxnOptions::default());
+        txn.run_in_background();
         for start in self.chosen.symmetric_difference(chosen) {
             txn.write(chosen_key(start), chosen.contains(start).then(|| Bytes::from_static(&[1])), Expect::AsRead)?;
         }

@@ -25,7 +25,9 @@ impl System {
     }
 
     fn begin(&self, read_only: bool) -> Box<Txn> {
-        self.0.begin(TxnOptions { read_only, ..TxnOptions::default() })
+        let mut txn = self.0.begin(TxnOptions { read_only, ..TxnOptions::default() });
+        txn.run_in_background();
+        txn
     }
 }
 

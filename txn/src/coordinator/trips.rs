@@ -78,6 +78,11 @@ impl Txn {
         self.also_waited(longest);
     }
 
+    /// No client waits for the transaction, so its trips are not counted.
+    pub(crate) fn run_in_background(&mut self) {
+        self.background = true;
+    }
+
     /// On behalf of the transaction something outside of it was waited for, such as numbers of a counter.
     pub fn also_waited(&mut self, trips: Trips) {
         if trips == Trips::default() || self.background {
