@@ -106,7 +106,7 @@ recorded_seeds! {
     chunk_tags: ChunkTags, 1;
     ended_ids: EndedIds, 1;
     region_reply: RegionReply, 1;
-    lock_floor: LockFloor, 1;
+    lock_floor: LockFloor, 4;
     notification_lag: NotificationLag, 1;
 }
 
