@@ -21,7 +21,7 @@
 //!
 //! * This leaseholder writes above `C` from there on.
 //! * So does every later one. `C` lies below the end of the lease at the moment of publishing, so the promises of a quorum reach beyond `C`. By L2
-//!   whoever is elected begins above it. A planned move hands `C` over.
+//!   whoever is elected begins above it. A planned move hands `C` over, and its voters keep the old promises against all but the successor.
 //!
 //! So it stays true, whatever becomes of leader, term and membership. It says nothing about indexes below `i`. It also says nothing about the right half
 //! of a split: hence a range leaves the feed before it splits.

@@ -118,7 +118,8 @@ fn options() -> anyhow::Result<Option<Options>> {
             other => anyhow::bail!("unknown option {other}\n{HELP}"),
         }
     }
-    let Overrides { sql, scenarios, level, low_thresholds, large_cluster, counters, wishes, ahead, local_reads, changes, .. } = &options.overrides;
+    let Overrides { sql, scenarios, level, low_thresholds, large_cluster, counters, wishes, ahead, local_reads, changes, .. } =
+        &options.overrides;
     anyhow::ensure!(*sql || (scenarios.is_none() && level.is_none()), "--scenarios and --level need --sql");
     anyhow::ensure!(!*low_thresholds || *sql && cfg!(debug_assertions), "--low-thresholds needs --sql and a debug build");
     anyhow::ensure!(!*large_cluster || cfg!(debug_assertions), "--large-cluster needs a debug build");

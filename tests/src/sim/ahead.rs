@@ -53,10 +53,12 @@ impl Mode {
 
 fn wishes(spans: &[(Span, Mode)]) -> Arc<Wishes> {
     let row = |(span, mode): &(Span, Mode)| {
-        let config = SpanConfig { end: span.end.to_vec(), closed_ahead: mode.is_global, local_reads: mode.local_reads, ..SpanConfig::default() };
+        let config =
+            SpanConfig { end: span.end.to_vec(), closed_ahead: mode.is_global, local_reads: mode.local_reads, ..SpanConfig::default() };
         (span_config_key(&span.start), config.to_stored())
     };
-    let chosen: Vec<_> = spans.iter().filter(|(_, mode)| mode.is_chosen).map(|(span, _)| (chosen_key(&span.start), Default::default())).collect();
+    let chosen: Vec<_> =
+        spans.iter().filter(|(_, mode)| mode.is_chosen).map(|(span, _)| (chosen_key(&span.start), Default::default())).collect();
     Arc::new(Wishes::of_rows(&spans.iter().map(row).collect::<Vec<_>>()).with_chosen(&chosen))
 }
 
@@ -72,7 +74,8 @@ pub async fn split(cluster: &Cluster, kv: &Arc<Kv>) -> Result<(), KvError> {
 /// Has them close ahead, whoever leads them.
 pub async fn keep(cluster: Arc<Cluster>) {
     let (changes, mut rng) = (cluster.plan.overrides.local_reads, Entropy::seeded(cluster.plan.seed).fork("local reads").rng());
-    let mut spans: Vec<_> = spans(&cluster).into_iter().map(|span| (span, if changes { Mode::draw(&mut rng) } else { Mode::GLOBAL })).collect();
+    let mut spans: Vec<_> =
+        spans(&cluster).into_iter().map(|span| (span, if changes { Mode::draw(&mut rng) } else { Mode::GLOBAL })).collect();
     loop {
         for (span, mode) in spans.iter_mut().filter(|_| changes) {
             if rng.random_bool(CHANGE_CHANCE) {

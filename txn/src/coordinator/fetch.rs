@@ -335,7 +335,8 @@ impl Txn {
 
     /// Counts against closing a table ahead the lock of a row that was just `written`, and any read of a queue.
     fn count_if_contended(&self, key: &Key, lock: Option<Locking>, written: Timestamp, is_queue: bool) {
-        if is_queue || lock.is_some_and(|lock| lock.strength >= LockStrength::NoKeyUpdate && written.plus(CONTENDED_WITHIN) > self.started) {
+        if is_queue || lock.is_some_and(|lock| lock.strength >= LockStrength::NoKeyUpdate && written.plus(CONTENDED_WITHIN) > self.started)
+        {
             self.gateway.router.leaseholders().count_conflict(key);
         }
     }

@@ -369,16 +369,6 @@ impl RowStore {
             None => Ok(None),
         }
     }
-    /// The batches in memory and the reader's position, for readers that keep their own cursor.
-    #[cfg(test)]
-    pub(crate) fn batch(&self, index: usize) -> Option<&RowBatch> {
-        self.memory.get(index)
-    }
-    /// Whether everything is in memory.
-    #[cfg(test)]
-    pub(crate) fn in_memory(&self) -> bool {
-        self.overflow.is_none() && self.reader.is_none()
-    }
 }
 
 /// Batches by number, read in any order and any number of times: in memory while the query has some, then on disk.
@@ -406,11 +396,6 @@ impl BatchLog {
     /// Batches so far.
     pub(crate) fn len(&self) -> usize {
         self.slots.len()
-    }
-    /// Whether there is none.
-    #[cfg(test)]
-    pub(crate) fn is_empty(&self) -> bool {
-        self.slots.is_empty()
     }
     /// Appends a batch.
     pub fn push(&mut self, batch: RowBatch) -> Result<()> {

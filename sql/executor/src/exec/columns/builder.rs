@@ -37,18 +37,6 @@ enum Form {
 }
 
 impl Builder {
-    /// Rows so far.
-    #[cfg(test)]
-    pub(crate) fn len(&self) -> usize {
-        self.rows
-    }
-
-    /// Whether there is none.
-    #[cfg(test)]
-    pub(crate) fn is_empty(&self) -> bool {
-        self.rows == 0
-    }
-
     /// Adds a value.
     pub(crate) fn push(&mut self, datum: Datum) {
         match &datum {

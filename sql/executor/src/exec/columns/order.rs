@@ -45,12 +45,6 @@ impl Sorting {
         fits || self.batches.iter().map(|batch| batch.len).sum::<usize>() < SORTED_TOGETHER_ROWS.get()
     }
 
-    /// Whether there is no row.
-    #[cfg(test)]
-    pub fn is_empty(&self) -> bool {
-        self.batches.is_empty()
-    }
-
     /// The rows as they came.
     pub(crate) fn into_batches(self) -> Vec<ColumnBatch> {
         self.batches

@@ -525,12 +525,6 @@ impl TableWriter {
         entries.iter().try_for_each(|entry| self.remove_entry(entry, &mut known, cx))
     }
 
-    /// Removes the entries of a row, in a table without a unique index that is being built.
-    #[cfg(test)]
-    pub(crate) fn remove(&self, entries: Vec<Entry>, cx: &mut ExecContext<'_>) -> Result<()> {
-        entries.into_iter().try_for_each(|entry| cx.delete(entry.key))
-    }
-
     /// The same for many rows: of their entries only the keys are needed, which lie in one piece of memory.
     pub(crate) fn remove_rows<'r>(
         &self,

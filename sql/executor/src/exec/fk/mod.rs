@@ -244,11 +244,6 @@ impl DeferredChecks {
     pub(crate) fn key_checks(&self) -> usize {
         self.checks.len()
     }
-    /// Forgets everything: the transaction is over.
-    #[cfg(test)]
-    pub(crate) fn clear(&mut self) {
-        *self = DeferredChecks::default();
-    }
 }
 
 /// Makes all deferred checks (`only_immediate`: those of constraints that are no longer deferred). Called before commit and by SET CONSTRAINTS … IMMEDIATE.

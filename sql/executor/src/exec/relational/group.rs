@@ -280,11 +280,6 @@ impl Groups {
     pub fn len(&self) -> usize {
         self.keys.len()
     }
-    /// Whether there is none.
-    #[cfg(test)]
-    pub fn is_empty(&self) -> bool {
-        self.keys.is_empty()
-    }
     /// A group by key.
     pub fn find(&self, hash: u64, key: &[Datum]) -> Option<usize> {
         self.keys.find(hash, key)
