@@ -119,14 +119,16 @@ fn every_metric_has_its_line() -> Result<()> {
     let mut wrong = Vec::new();
     for page in Page::all()? {
         let named = page.names().filter_map(|name| METRIC.find(name)).map(|name| name.as_str().to_owned());
-        wrong.extend(named.filter(|name| !told.contains(name) && name != STATEMENTS_VIEW).map(|name| format!("{}: {name}", page.path)));
+        wrong.extend(
+            named.filter(|name| !told.contains(name) && !VIEWS.contains(&name.as_str())).map(|name| format!("{}: {name}", page.path)),
+        );
     }
     ensure!(wrong.is_empty(), "metrics that do not exist:\n{}", wrong.join("\n"));
     Ok(())
 }
 
-/// A view whose name looks like that of a metric.
-const STATEMENTS_VIEW: &str = "meridian_statement_statistics";
+/// Views whose names look like those of metrics.
+const VIEWS: [&str; 2] = ["meridian_statement_statistics", "meridian_local_reads"];
 static METRIC: LazyLock<Regex> = LazyLock::new(|| Regex::new("^meridian_[a-z]+_[a-z_]+").unwrap());
 static FLAG: LazyLock<Regex> = LazyLock::new(|| Regex::new("--[a-z][a-z_-]+").unwrap());
 static FILE: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"^[\w./{},*-]+\.(rs|md|txt|sql|out|spec|svg)$").unwrap());
