@@ -153,8 +153,8 @@ fn snapshots_do_not_go_back_when_the_lag_grows() {
         shop.eu.all("update t set v = 1").await;
         shop.set_lag(LAG).await;
         sleep(LAG / 4).await;
-        // The first statement loads the new catalog, and so reads the present. It must see no row, or its answer would wait.
-        shop.eu.all("select from child").await;
+        // A statement that loads the new catalog would read the present, and wait out the lag.
+        shop.gateways.database(1).catalog.snapshot_at(shop.gateways.nodes[1].now()).await.expect("the catalog is loaded");
         value(&mut shop.other_eu).await == "1"
     });
 }

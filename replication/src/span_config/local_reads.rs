@@ -75,7 +75,7 @@ mod tests {
 
     #[test]
     fn the_setting_is_stored_only_where_it_is_used() {
-        let (off, on) = (config("b", LocalReads::Off), config("b", LocalReads::On));
+        let (off, on) = (config("b", LocalReads::Off), SpanConfig { is_by_row: true, ..config("b", LocalReads::Auto) });
         assert_eq!(off.to_stored(), postcard::to_stdvec(&off).unwrap());
         assert_eq!(SpanConfig::from_stored(&on.to_stored()), Ok(on));
     }

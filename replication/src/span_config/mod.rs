@@ -109,13 +109,17 @@ pub struct SpanConfig {
     /// The setting of the span's database. It is stored behind the other fields.
     #[serde(skip)]
     pub local_reads: LocalReads,
+    /// For [`LocalReads::Auto`]: whether the span is one region's part of a table by row. It is stored behind the other fields too.
+    #[serde(skip)]
+    pub is_by_row: bool,
     /// Whether [`LocalReads::Auto`] has chosen to close timestamps ahead here. That is stored in a row of its own ([`chosen_key`]).
     #[serde(skip)]
     pub is_chosen: bool,
 }
 
-/// The number of `local_reads` behind a stored [`SpanConfig`].
+/// The numbers of the fields behind a stored [`SpanConfig`].
 const LOCAL_READS_FIELD: u32 = 1;
+const BY_ROW_FIELD: u32 = 2;
 
 impl SpanConfig {
     /// As it stands in its row.
@@ -124,13 +128,16 @@ impl SpanConfig {
         let Ok(mut writer) = grown::Writer::new(self, Version::NEWEST) else { return Bytes::new() };
         // SQL refuses the setting below that version.
         _ = writer.field(Version::LOCAL_READS, LOCAL_READS_FIELD, &self.local_reads);
+        _ = writer.field(Version::LOCAL_READS, BY_ROW_FIELD, &self.is_by_row);
         writer.finish().into()
     }
 
     /// Reads a row. `Err` says what is wrong with the bytes.
     pub fn from_stored(bytes: &[u8]) -> Result<Self, String> {
-        let (config, mut fields) = grown::read(bytes).map_err(|error| error.to_string())?;
-        Ok(SpanConfig { local_reads: fields.take(LOCAL_READS_FIELD).map_err(|error| error.to_string())?, ..config })
+        let read = |(config, mut fields): (SpanConfig, grown::Fields)| {
+            Ok(SpanConfig { local_reads: fields.take(LOCAL_READS_FIELD)?, is_by_row: fields.take(BY_ROW_FIELD)?, ..config })
+        };
+        grown::read(bytes).and_then(read).map_err(|error| error.to_string())
     }
 
     /// Fills in what this leaves open from the `default` zone. The two counts come together, and so do the three kinds of places.
@@ -172,6 +179,7 @@ impl SpanConfig {
             versions_kept,
             local_reads,
             is_chosen,
+            is_by_row: _,
         } = self;
         (*voters, *replicas, *closed_ahead) == (other.voters, other.replicas, other.closed_ahead)
             && (*local_reads, *is_chosen) == (other.local_reads, other.is_chosen)

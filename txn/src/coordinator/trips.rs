@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::Txn;
 use crate::api::Trips;
 use crate::request::{Header, PointReply, Reads, Request, Response};
-use crate::router::{Route, Router, SendError};
+use crate::router::{Route, Router, SendError, first_key, is_plain};
 
 /// The trips of requests that are sent together.
 #[derive(Debug, Default)]
@@ -102,7 +102,24 @@ pub(super) async fn send_read(
     request: Request,
     parallel: &ParallelTrips,
 ) -> Result<Response, SendError> {
-    if !route.is_local() && (past || router.may_be_near(route, header, &request)) {
+    if route.is_local() {
+        return router.send(route, header, request).await;
+    }
+    let (key, is_plain) = (first_key(&request).filter(|_| !past).cloned(), is_plain(&request));
+    let response = send_remote_read(router, past, route, header, request, parallel).await?;
+    key.inspect(|key| router.note_answer(route, key, is_plain, &response));
+    Ok(response)
+}
+
+async fn send_remote_read(
+    router: &Router,
+    past: bool,
+    route: &Route,
+    header: &Header,
+    request: Request,
+    parallel: &ParallelTrips,
+) -> Result<Response, SendError> {
+    if past || router.may_be_near(route, header, &request) {
         let mut stay = Stay::default();
         if matches!(request, Request::Scan(_) | Request::Scans { .. }) {
             stay.begin().await;

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use super::near::{RANGES_MAX, Reminder};
 use super::{Route, Router, Target};
 use crate::leaseholder::Lead;
-use crate::request::Envelope;
+use crate::request::{Envelope, Response};
 
 const ASK_EVERY: Duration = Duration::from_secs(5);
 /// For what a commit does between choosing its timestamp and sending its writes.
@@ -95,17 +95,32 @@ impl Router {
         }
     }
 
-    /// Notes a read of `key`, whose range `leader` leads on another node. `is_plain`: a replica could answer it.
-    pub(super) fn note_remote_read(&self, key: &[u8], range: RangeId, leader: NodeId, is_plain: bool) {
+    /// Notes the answer to a read of `key`, whose range `leader` leads on another node. `is_plain`: a replica could give it.
+    ///
+    /// A search of a table by row asks all regions, and mostly finds nothing there. Closing one of them ahead would not save its trip.
+    pub(super) fn note_remote_read(&self, key: &[u8], (range, leader): (RangeId, NodeId), is_plain: bool, has_rows: bool) {
         let wishes = self.host.wishes();
         let Some((_, config)) = wishes.with_local_reads(key) else { return };
         self.refresh_lead(range, leader);
-        if is_plain && self.links.is_far(leader) && self.may_have_replica(config) {
+        if is_plain && (has_rows || !config.is_by_row) && self.links.is_far(leader) && self.may_have_replica(config) {
             let round_trip = self.round_trip(leader);
             self.leaseholders.counts.add(&wishes, key, |counts| {
                 counts.remote_reads += 1;
                 counts.saved += round_trip;
             });
+        }
+    }
+
+    /// [`Router::note_remote_read`] for a request that `route` has answered.
+    pub(crate) fn note_answer(&self, route: &Route, key: &[u8], is_plain: bool, response: &Response) {
+        let has_rows = match response {
+            Response::Points(replies) => replies.iter().any(|reply| reply.value.is_some()),
+            Response::Page(page) => !page.rows.is_empty(),
+            Response::Pages(pages) => pages.iter().any(|page| !page.rows.is_empty()),
+            _ => false,
+        };
+        if let Target::Remote(leader) = route.target {
+            self.note_remote_read(key, (route.range, leader), is_plain, has_rows);
         }
     }
 

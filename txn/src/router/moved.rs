@@ -14,7 +14,7 @@ impl Router {
 }
 
 /// A key of the range that a request is for.
-pub(super) fn first_key(request: &Request) -> Option<&Key> {
+pub(crate) fn first_key(request: &Request) -> Option<&Key> {
     match request {
         Request::Get { gets } => gets.first().map(|get| &get.key),
         Request::Scan(scan) => Some(&scan.span.start),

@@ -64,7 +64,7 @@ impl Reminder {
 }
 
 /// Whether a request only reads, and takes no lock.
-pub(super) fn is_plain(request: &Request) -> bool {
+pub(crate) fn is_plain(request: &Request) -> bool {
     match request {
         Request::Get { gets } => gets.iter().all(|get| get.lock.is_none()),
         Request::Scan(scan) => scan.lock.is_none(),
@@ -143,11 +143,10 @@ impl Router {
         parts.get_mut(at).map(|(_, part)| part)
     }
 
-    /// Notes a read that is about to be sent, and tells whether to try it near here first: it takes no lock, and a replica is closed up to there,
+    /// Whether to try a read of the present near here first: it takes no lock, and a replica is closed up to there,
     /// will be soon, or one in this region may be.
     pub(crate) fn may_be_near(&self, route: &Route, header: &Header, request: &Request) -> bool {
         let (Target::Remote(leader), Some(key)) = (&route.target, first_key(request)) else { return false };
-        self.note_remote_read(key, route.range, *leader, is_plain(request));
         let is_closed = || self.host.replica_for_key(key).is_some_and(|replica| replica.closed_timestamp() >= header.read_ts);
         is_plain(request) && (is_closed() || self.links.is_far(*leader) && self.has_local_reads(key))
     }
@@ -191,7 +190,7 @@ impl Router {
         let get = Request::Get { gets: vec![PointGet { key: key.clone(), lock: None }] };
         let Response::Points(mut replies) = self.read_nearby(header, &get)?.ok()? else { return None };
         let reply = replies.pop()?;
-        replica.leader().inspect(|leader| self.note_remote_read(key, replica.range_id(), *leader, true));
+        replica.leader().inspect(|leader| self.note_remote_read(key, (replica.range_id(), *leader), true, reply.value.is_some()));
         let version = reply.version.map(|(ts, writer)| Version { ts, writer, value: reply.value });
         Some((replica.range_id(), version))
     }

@@ -72,6 +72,7 @@ pub(super) fn of_table_with(
                 stretches.lay(&prefix, &Zone::at_home(regions, home.as_ref().unwrap_or(&regions.primary), false));
             }
             Some(TableLocality::ByRow(_)) => {
+                stretches.mark_by_row(&prefix);
                 for region in &regions.all {
                     let zone = Zone::at_home(regions, &region.name, false);
                     numbered(table, region.number, has_chunks).iter().for_each(|prefix| stretches.lay(prefix, &zone));
@@ -111,7 +112,9 @@ pub(crate) fn of_area(database: &DatabaseDescriptor) -> Wishes {
     database.zone.iter().for_each(|zone| stretches.lay(&prefix, zone));
     if let Some(regions) = &database.regions {
         for region in &regions.all {
-            stretches.lay(&[&prefix[..], &(region.number as u16).to_be_bytes()].concat(), &Zone::at_home(regions, &region.name, false));
+            let of_region = [&prefix[..], &(region.number as u16).to_be_bytes()].concat();
+            stretches.lay(&of_region, &Zone::at_home(regions, &region.name, false));
+            stretches.mark_by_row(&of_region);
         }
     }
     stretches.finish()
@@ -156,12 +159,20 @@ impl Stretches {
         }
     }
 
-    /// Lays a zone over everything below a prefix.
-    fn lay(&mut self, prefix: &[u8], zone: &Zone) {
+    /// Changes everything below a prefix.
+    fn change(&mut self, prefix: &[u8], change: impl Fn(&mut SpanConfig)) {
         let end = prefix_end(prefix);
         self.cut(prefix);
         self.cut(&end);
-        self.begin.range_mut(prefix.to_vec()..end.to_vec()).for_each(|(_, wishes)| zone.apply(wishes));
+        self.begin.range_mut(prefix.to_vec()..end.to_vec()).for_each(|(_, wishes)| change(wishes));
+    }
+
+    fn lay(&mut self, prefix: &[u8], zone: &Zone) {
+        self.change(prefix, |wishes| zone.apply(wishes));
+    }
+
+    fn mark_by_row(&mut self, prefix: &[u8]) {
+        self.change(prefix, |wishes| wishes.is_by_row = wishes.local_reads == LocalReads::Auto);
     }
 
     fn finish(self) -> Wishes {
