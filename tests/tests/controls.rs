@@ -53,7 +53,7 @@ recorded_seeds! {
     prevention: Prevention, 6;
     push_record: PushRecord, 50;
     replay: Replay, 1;
-    seen_versions: SeenVersions, 6;
+    seen_versions: SeenVersions, 7;
     lease_promise: LeasePromise, 1;
     vote_promise: VotePromise, 1;
     low_water: LowWater, 4;
@@ -86,7 +86,7 @@ recorded_seeds! {
     single_change: SingleChange, 1;
     invalid_indexes: InvalidIndexes, 1;
     notification_order: NotificationOrder, 1;
-    notification_loss: NotificationLoss, 3;
+    notification_loss: NotificationLoss, 13;
     notification_lease: NotificationLease, 2;
     period_locks: PeriodLocks, 4;
     partition_exits: PartitionExits, 2;
@@ -182,8 +182,8 @@ fn cases() -> Vec<Case> {
             (o.keys, o.millis) = (Some(4), Some(12_000));
         }),
         case(Control::FeedWithinLease, |o| {
-            // A slow link lengthens the lead beyond the lease, and the next leader has not heard all that its followers have.
-            (o.local_reads, o.faults) = (true, Some(vec![Fault::Slow, Fault::Partition, Fault::OneWay]));
+            // A leader that is cut off goes on closing for the replicas on its side.
+            (o.local_reads, o.nodes, o.faults) = (true, Some(5), Some(vec![Fault::Partition, Fault::IsolateLeader, Fault::OneWay]));
             (o.clients, o.keys, o.millis) = (Some(5), Some(2), Some(25_000));
         }),
         case(Control::MergeTogether, |o| {

@@ -20,8 +20,6 @@ use crate::api::NodeId;
 
 /// How far [`crate::span_config::Closing::Present`] trails the clock: a write that arrives within this time keeps its timestamp.
 pub const PRESENT_LAG: Duration = Duration::from_millis(10);
-/// For syncing and applying an entry.
-const MARGIN: Duration = Duration::from_millis(5);
 /// A delay is the upper quartile of so many samples, so that a single late message slows no writer.
 const SAMPLES: usize = 16;
 /// A node that is silent for so long is cut off or down, and no lead covers it.
@@ -63,15 +61,15 @@ impl Delays {
         self.0.lock().get(&peer).map_or(Duration::ZERO, |link| link.incoming)
     }
 
-    /// The lead that each live one of `followers` needs. `voters`: the other voters of the range.
-    pub(crate) fn leads(&self, voters: &[NodeId], followers: &[NodeId], interval: Duration) -> SmallVec<[(NodeId, Duration); 4]> {
+    /// The lead that each live one of `followers` needs. `voters`: the other voters of the range. `allowance`: the interval and the margin.
+    pub(crate) fn leads(&self, voters: &[NodeId], followers: &[NodeId], allowance: Duration) -> SmallVec<[(NodeId, Duration); 4]> {
         let (links, now) = (self.0.lock(), Instant::now());
         let live = |node: &NodeId| links.get(node).filter(|link| now.saturating_duration_since(link.heard) < SILENT_AFTER);
         let mut round_trips: SmallVec<[Duration; 4]> = voters.iter().filter_map(live).map(|link| link.incoming + link.outgoing).collect();
         round_trips.sort_unstable();
         // The leader is one of the majority.
         let quorum = round_trips.into_iter().take(voters.len().div_ceil(2)).next_back().unwrap_or_default();
-        followers.iter().filter_map(|node| Some((*node, quorum + live(node)?.outgoing + interval + MARGIN))).collect()
+        followers.iter().filter_map(|node| Some((*node, quorum + live(node)?.outgoing + allowance))).collect()
     }
 }
 
@@ -83,7 +81,7 @@ mod tests {
 
     fn leads(delays: &Delays, voters: &[u32], followers: &[u32]) -> Vec<u128> {
         let nodes = |ids: &[u32]| ids.iter().copied().map(NodeId).collect::<Vec<_>>();
-        delays.leads(&nodes(voters), &nodes(followers), 60 * MS).iter().map(|(_, lead)| lead.as_millis()).collect()
+        delays.leads(&nodes(voters), &nodes(followers), 65 * MS).iter().map(|(_, lead)| lead.as_millis()).collect()
     }
 
     #[tokio::test(start_paused = true)]

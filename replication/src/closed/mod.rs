@@ -294,8 +294,8 @@ pub(crate) struct Closed {
     pub feed: Feed,
     pub inlet: Inlet,
     pub delays: Delays,
-    /// Between two updates of the feed.
-    pub interval: Duration,
+    /// The part of every lead that is not measured: the time between two updates of the feed, and a margin.
+    pub allowance: Duration,
     /// The longest lead. The transactional layer sets it.
     pub lead_max: OnceLock<Duration>,
 }
@@ -310,7 +310,7 @@ impl Closed {
                 Closing::Present => now.earliest.minus(PRESENT_LAG),
                 Closing::Ahead => {
                     let voters: Followers = basis.iter().map(|(node, _)| *node).collect();
-                    let leads = self.delays.leads(&voters, readers, self.interval);
+                    let leads = self.delays.leads(&voters, readers, self.allowance);
                     ahead_target(now, leads.iter().map(|(_, lead)| *lead).max().unwrap_or_default(), lead_max)
                 }
             };

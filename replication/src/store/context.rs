@@ -39,6 +39,8 @@ pub struct StoreConfig {
     pub liveness: LivenessConfig,
     /// How far the closed timestamps of quiet ranges trail the clock.
     pub closed_lag: Duration,
+    /// What the lead of a range that closes ahead allows for syncing and applying an entry.
+    pub lead_margin: Duration,
     /// Raft's tick, for ranges that are awake.
     pub tick: Duration,
     /// Ticks between a leader's heartbeats.
@@ -78,6 +80,7 @@ impl Default for StoreConfig {
             workers: 4,
             liveness: LivenessConfig::default(),
             closed_lag: CLOSED_LAG,
+            lead_margin: Duration::from_millis(5),
             tick: Duration::from_millis(50),
             heartbeat_ticks: 4,
             election_ticks: 20,

@@ -438,7 +438,7 @@ impl RangeReplica for ReplicaHandle {
     fn leads(&self) -> Option<SmallVec<[(NodeId, Duration); 4]>> {
         let descriptor = self.descriptor();
         let voters: Followers = descriptor.replicas.iter().filter(|r| r.role.votes() && r.node != self.node).map(|r| r.node).collect();
-        self.version.allows(Version::LOCAL_READS).then(|| self.sides.delays.leads(&voters, &self.followers(), self.sides.interval))
+        self.version.allows(Version::LOCAL_READS).then(|| self.sides.delays.leads(&voters, &self.followers(), self.sides.allowance))
     }
 
     fn asked_by(&self, gateway: NodeId) -> bool {

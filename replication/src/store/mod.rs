@@ -204,7 +204,7 @@ impl Store {
             })
             .unzip();
         let range_ids = Arc::new(RangeIds::load(&*engine, node, log_writer.clone())?);
-        let closed_interval = config.liveness.interval;
+        let allowance = config.liveness.interval + config.lead_margin;
         let ctx = Arc::new(Context {
             node,
             peers: Peers::new(clock.clone(), config.liveness, layout::read_reach(&*engine)?, &entropy),
@@ -221,7 +221,7 @@ impl Store {
             publisher: Arc::new(AddressPublisher::default()),
             system_kv: OnceLock::new(),
             range_ids,
-            closed: Arc::new(crate::closed::Closed { interval: closed_interval, ..Default::default() }),
+            closed: Arc::new(crate::closed::Closed { allowance, ..Default::default() }),
             wishes: RwLock::default(),
             wishes_changed: Arc::default(),
             checksums: Mutex::default(),

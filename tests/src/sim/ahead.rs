@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_clock::{Entropy, Rng};
+use meridian_replication::StoreConfig;
 use meridian_replication::api::RangeAdmin as _;
 use meridian_replication::placement::Wishes;
 use meridian_replication::span_config::{LocalReads, SpanConfig, chosen_key, span_config_key};
@@ -18,6 +19,7 @@ use rand::Rng as _;
 use tokio::time::sleep;
 
 use super::cluster::Cluster;
+use super::plan::Plan;
 use super::workload::span;
 
 /// Workloads whose rows may lie in such ranges.
@@ -28,6 +30,12 @@ const TELL_EVERY: Duration = Duration::from_millis(50);
 /// At each of those times: that a span changes its mode, and that a process learns the present modes.
 const CHANGE_CHANCE: f64 = 0.02;
 const LEARN_CHANCE: f64 = 0.3;
+
+/// A measured lead mostly lies within the lease. Where the plan allows a long lead it is always that long, so what was closed outlives the leaseholder.
+pub(super) fn lead_margin(plan: &Plan) -> Duration {
+    let config = StoreConfig::default();
+    if plan.closed_lead > config.liveness.duration { plan.closed_lead } else { config.lead_margin }
+}
 
 fn spans(cluster: &Cluster) -> Vec<Span> {
     cluster.plan.ahead.iter().map(|prefix| span(prefix)).collect()

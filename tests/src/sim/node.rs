@@ -126,6 +126,7 @@ impl Process {
             size_interval: Duration::from_millis(700),
             snapshot_chunk_bytes: 4 << 10,
             merge_after: merges::merge_after(plan),
+            lead_margin: super::ahead::lead_margin(plan),
             ..StoreConfig::default()
         };
         let (fork, events) = (entropy.fork("store"), Arc::new(Watched { inner: leaseholders.clone(), observer: observer.clone() }));

@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use bytes::Bytes;
 use futures::future::{join, join_all};
 use meridian_clock::Timestamp;
-use meridian_clock::heavy::Stay;
 use meridian_storage::Key;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -120,10 +119,6 @@ async fn send_remote_read(
     parallel: &ParallelTrips,
 ) -> Result<Response, SendError> {
     if past || router.may_be_near(route, header, &request) {
-        let mut stay = Stay::default();
-        if matches!(request, Request::Scan(_) | Request::Scans { .. }) {
-            stay.begin().await;
-        }
         if let Some(answer) = router.wait_for_nearby(header, &request).await {
             parallel.here.fetch_add(1, Ordering::Relaxed);
             return answer.map_err(SendError::Kv);

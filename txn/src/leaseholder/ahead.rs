@@ -26,7 +26,7 @@ use meridian_clock::{ClockInterval, Timestamp};
 use meridian_replication::api::{Lease, RangeReplica};
 use meridian_replication::span_config::Closing;
 use meridian_replication::store::{CLOSED_LAG, PRESENT_LAG, ahead_target};
-use meridian_storage::mvcc::{Direction, IntentHead};
+use meridian_storage::mvcc::Intent;
 use meridian_storage::{Batch, Key, mvcc};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -139,12 +139,12 @@ impl Leaseholders {
 
     /// Whether a plain read of this node's replica meets the intent of a transaction that is committing. Its resolution will follow shortly.
     pub(crate) fn meets_committing(&self, header: &Header, request: &Request) -> bool {
-        let is_committing = |intent: IntentHead| !intent.is_early() && intent.attempt != header.attempt && intent.ts <= header.read_ts;
+        let is_committing = |intent: &Intent| !intent.head().is_early() && self.in_the_way(intent.head(), header.attempt, header.read_ts);
         let in_scan = |scan: &RangeScan| {
-            mvcc::find_intent(self.unpaced_reader(), &scan.span, Direction::Forward, &mut |intent| is_committing(intent))
-                .is_ok_and(|found| found.is_some())
+            let first = self.first_intent(self.reader(), &scan.span, scan.direction, header.attempt, header.read_ts);
+            first.is_ok_and(|first| first.is_some_and(|(_, intent)| is_committing(&intent)))
         };
-        let at_key = |key: &Key| mvcc::intent(self.unpaced_reader(), key).is_ok_and(|found| found.is_some_and(|i| is_committing(i.head())));
+        let at_key = |key: &Key| mvcc::intent(self.reader(), key).is_ok_and(|found| found.as_ref().is_some_and(is_committing));
         match request {
             Request::Get { gets } => gets.iter().any(|get| at_key(&get.key)),
             Request::Scan(scan) => in_scan(scan),

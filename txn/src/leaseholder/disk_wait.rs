@@ -67,11 +67,12 @@ impl Leaseholders {
         }
     }
 
-    /// Runs a read of this node's replica for `request`, which needs no lease, until it has no misses.
+    /// Runs a read of this node's replica for `request`, which needs no lease, until it has no misses. A long one moves to a thread of its own.
     pub(crate) async fn read_replica<T>(&self, header: &Header, request: &Request, read: impl Fn() -> T) -> T {
-        let mut loads = Loads::default();
+        let (mut loads, mut stay) = (Loads::default(), heavy::Stay::default());
         loop {
             match self.evaluate(&mut loads, || Ok(read())).map_err(|blocked| self.probe(None, header, request, blocked)) {
+                Ok(_) if heavy::was_put_off() => stay.begin().await,
                 Ok(answer) => return answer,
                 Err(Blocked::Disk(misses)) => Box::pin(self.load_blocks(misses)).await,
                 Err(_) => return read(),

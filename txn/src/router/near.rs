@@ -147,8 +147,15 @@ impl Router {
     /// will be soon, or one in this region may be.
     pub(crate) fn may_be_near(&self, route: &Route, header: &Header, request: &Request) -> bool {
         let (Target::Remote(leader), Some(key)) = (&route.target, first_key(request)) else { return false };
-        let is_closed = || self.host.replica_for_key(key).is_some_and(|replica| replica.closed_timestamp() >= header.read_ts);
-        is_plain(request) && (is_closed() || self.links.is_far(*leader) && self.has_local_reads(key))
+        if !is_plain(request) {
+            return false;
+        }
+        match self.has_local_reads(key) {
+            true if self.links.is_far(*leader) => true,
+            // Only the leaseholder keeps rows and columns in memory.
+            true if !self.is_global(key) && !matches!(request, Request::Get { .. }) => false,
+            _ => self.is_closed_here(key, header.read_ts),
+        }
     }
 
     fn has_local_reads(&self, key: &[u8]) -> bool {

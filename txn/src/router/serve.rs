@@ -9,7 +9,6 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::join_all;
-use meridian_clock::heavy;
 use meridian_replication::api::{NodeId, NotLeaseholder, RangeId};
 use meridian_storage::Version;
 use meridian_storage::disk_reads::DiskReads;
@@ -66,12 +65,7 @@ impl Router {
             Envelope::PollCommits { after, until } => postcard::to_stdvec(&Box::pin(self.leaseholders.poll_all(after, until)).await),
             Envelope::Call(body) => Ok(self.answer_call(body).await),
             Envelope::GroupRequests { .. } => return Err("a one-way message came as a KV request".into()),
-            Envelope::Nearby(batch) => {
-                if matches!(batch.request, Request::Scan(_) | Request::Scans { .. }) {
-                    heavy::enter().await;
-                }
-                postcard::to_stdvec(&self.wait_for_nearby(&batch.header, &batch.request).await.and_then(Result::ok))
-            }
+            Envelope::Nearby(batch) => postcard::to_stdvec(&self.wait_for_nearby(&batch.header, &batch.request).await.and_then(Result::ok)),
             Envelope::Alive(attempts) => postcard::to_stdvec(&attempts.iter().map(|a| self.registry.is_alive(*a)).collect::<Vec<_>>()),
             Envelope::ObjectLocks(body) => object_locks.serve(&body).await,
             Envelope::Locks => postcard::to_stdvec(&self.leaseholders.inventory()),
