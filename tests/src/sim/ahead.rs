@@ -13,8 +13,8 @@ use meridian_replication::api::RangeAdmin as _;
 use meridian_replication::placement::Wishes;
 use meridian_replication::span_config::{LocalReads, SpanConfig, chosen_key, span_config_key};
 use meridian_storage::Span;
-use meridian_txn::Kv;
 use meridian_txn::api::KvError;
+use meridian_txn::{Config, Kv};
 use rand::Rng as _;
 use tokio::time::sleep;
 
@@ -33,8 +33,7 @@ const LEARN_CHANCE: f64 = 0.3;
 
 /// A measured lead mostly lies within the lease. Where the plan allows a long lead it is always that long, so what was closed outlives the leaseholder.
 pub(super) fn lead_margin(plan: &Plan) -> Duration {
-    let config = StoreConfig::default();
-    if plan.closed_lead > config.liveness.duration { plan.closed_lead } else { config.lead_margin }
+    if plan.closed_lead > Config::default().closed_lead { plan.closed_lead } else { StoreConfig::default().lead_margin }
 }
 
 fn spans(cluster: &Cluster) -> Vec<Span> {
