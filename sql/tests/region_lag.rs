@@ -205,6 +205,19 @@ fn a_row_lock_shows_the_commits_of_its_previous_holders() {
 }
 
 #[test]
+fn a_locking_clause_outside_a_block_returns_the_newest_version() {
+    simulated(async {
+        let mut shop = Shop::open().await;
+        crate::regions::place(&shop.gateways).await;
+        for written in ["1", "2", "3"] {
+            sleep(Duration::from_secs(10)).await;
+            shop.us.all("update t set v = v + 1").await;
+            assert_eq!(one(&mut shop.eu, "select v from t where id = 1 for update").await, written);
+        }
+    });
+}
+
+#[test]
 fn a_region_sees_the_commit_of_a_notification_that_it_has_received() {
     needs(Control::NotificationLag, |mut shop| async move {
         shop.eu.all("listen changes").await;

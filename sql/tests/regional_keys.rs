@@ -199,3 +199,30 @@ fn local_reads_add_no_trip_to_an_update() {
         assert_eq!(trips.last(), Some(&1), "{trips:?}");
     });
 }
+
+/// An optimistic read takes no lock, so it cannot serve a locking clause.
+#[test]
+fn a_locking_clause_outside_a_block_waits_for_a_holder_in_another_region() {
+    simulated(async {
+        let schema = "create table total (id int primary key, n int); insert into total values (1, 0); create table log (n int)";
+        let (_gateways, [mut america, mut europe, _]) = three_regions(schema).await;
+        let body = "begin return (select n from total where id = 1 for update); end";
+        america.run(&format!("create function locked() returns int language plpgsql as '{body}'")).await.expect("runs");
+        for statement in [
+            "select n from total where id = 1 for update",
+            "select n from total where id = 1 for no key update",
+            "with held as (select n from total where id = 1 for update) insert into log table held returning n",
+            "insert into log values (locked()) returning n",
+        ] {
+            europe.all("table total").await;
+            sleep(10 * SECOND).await;
+            america.all("begin; select from total for update").await;
+            let holder = async {
+                sleep(2 * SECOND).await;
+                value(&mut america, "update total set n = n + 1 returning n; commit").await
+            };
+            let (written, read) = tokio::join!(holder, value(&mut europe, statement));
+            assert_eq!(read, written, "{statement}");
+        }
+    });
+}

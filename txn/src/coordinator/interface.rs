@@ -290,7 +290,12 @@ impl Txn {
         self.guesses |= is_possible && self.restarts == 0 && self.gateway.router.all_know(Version::NEGOTIATED);
     }
 
-    /// Whether it has. Then an error may come from rows that are not so any more; without guesses, after a restart, it is the truth.
+    /// Later reads go to the leaseholder. A lock that the client asks for must wait for its holder, and return the newest version.
+    pub fn stop_guessing(&mut self) {
+        self.guesses = false;
+    }
+
+    /// Whether it has guessed. Then an error may come from rows that are not so any more; without guesses, after a restart, it is the truth.
     pub fn has_guessed(&self) -> bool {
         self.guessed > 0
     }

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
-use meridian_txn::api::ObjectLock;
+use meridian_txn::api::{LockMode, ObjectLock};
 
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
 use crate::catalog::object_locks::Target;
@@ -309,6 +309,11 @@ impl Asked {
 }
 
 impl Asked {
+    /// Whether a clause such as `FOR UPDATE` locks rows.
+    pub fn has_locking_clause(&self) -> bool {
+        self.lock_targets.iter().any(|target| target.mode == LockMode::RowShare)
+    }
+
     /// Whether the statement calls a user's routine.
     pub fn calls_routines(&self) -> bool {
         self.functions.last().is_some_and(|oid| *oid >= crate::catalog::routine::FIRST_OID)

@@ -70,8 +70,9 @@ pub(crate) struct Running {
     spill: SpillArea,
     /// Whether it may begin on a thread that others need.
     light: bool,
-    /// Whether it changes rows.
+    /// Whether it changes or locks rows.
     writes: bool,
+    has_locking_clause: bool,
     /// Whether a batch has been asked of it.
     has_begun: bool,
     /// The object locks that it needs, until the transaction has taken them and noted `relations`.
@@ -448,6 +449,7 @@ impl Session {
             spill: self.spill_area(),
             light: planned.light,
             writes: !planned.prepared.read_only,
+            has_locking_clause: planned.prepared.asked.has_locking_clause(),
             has_begun: false,
             uses: Some(planned.prepared.object_locks().clone()),
             relations: planned.relations.clone(),
@@ -504,14 +506,16 @@ impl Session {
             }
             self.transaction().note_reads(&running.relations, &running.whole_rows, running.searches_vectors);
         }
-        if running.writes
-            && commit == Commit::WithStatement
-            && let Some(txn) = &mut self.txn
-        {
-            txn.kv.guess();
-            if is_first_batch && self.env.view.region().is_some() && plan::trips::locks_only_own_rows(running.execution.plan()) {
-                txn.kv.guess_locked_rows();
+        match &mut self.txn {
+            // This may be the statement of a routine or trigger, whose caller guesses.
+            Some(txn) if running.has_locking_clause => txn.kv.stop_guessing(),
+            Some(txn) if running.writes && commit == Commit::WithStatement => {
+                txn.kv.guess();
+                if is_first_batch && self.env.view.region().is_some() && plan::trips::locks_only_own_rows(running.execution.plan()) {
+                    txn.kv.guess_locked_rows();
+                }
             }
+            _ => {}
         }
         let (memory, spill) = (running.memory.clone(), running.spill.clone());
         let catalog = self.planned_with().await?;
