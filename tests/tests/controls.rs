@@ -71,7 +71,7 @@ recorded_seeds! {
     log_damage: LogDamage, 2;
     counter_row: CounterRow, 1;
     closed_stays: ClosedStays, 41;
-    feed_after_writes: FeedAfterWrites, 1;
+    feed_after_writes: FeedAfterWrites, 25;
     feed_within_lease: FeedWithinLease, 1;
     merge_together: MergeTogether, 1;
     disk_failover: DiskFailover, 1;
@@ -79,7 +79,7 @@ recorded_seeds! {
     snapshot_after_lock: SnapshotAfterLock, 2;
     moved_rows: MovedRows, 1;
     statement_snapshot: StatementSnapshot, 1;
-    constraint_point_reads: ConstraintPointReads, 90;
+    constraint_point_reads: ConstraintPointReads, 159;
     index_entry_owner: IndexEntryOwner, 4;
     nested_writes: NestedWrites, 1;
     exclusion_claims: ExclusionClaims, 46;

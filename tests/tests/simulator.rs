@@ -244,7 +244,7 @@ mod controls_of_fragments {
 
     #[test]
     fn leaf_snapshot() {
-        assert_needs(Control::LeafSnapshot, 1, fragments(Vec::new()), "");
+        assert_needs(Control::LeafSnapshot, 2, fragments(Vec::new()), "");
     }
 
     #[test]
@@ -259,7 +259,7 @@ mod controls_of_fragments {
 
     #[test]
     fn fragment_retry() {
-        assert_needs(Control::FragmentRetry, 2, fragments(vec![Fault::Crash]), "transfer");
+        assert_needs(Control::FragmentRetry, 12, fragments(vec![Fault::Crash]), "transfer");
     }
 }
 
