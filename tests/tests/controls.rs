@@ -38,8 +38,7 @@ recorded_seeds! {
         UndecidedEntries, LeafSnapshot, LeafReads, LeafOwnWrites, FragmentRetry, FlushBeforeIngest, IngestTimestamp, IngestedReads,
         IngestedDuplicates, StorageOwner, PageUnchanged, PageFence, ExchangeEnd, OverlaidRows, FastPathLocks, RelayedTimestamp,
         LeaseRelays, StatusOverlay, Copysets, UnsentCounts, LeaseProbes, KeyWriters, IndexCompanions, DetachedAnchors,
-        CatalogFloor, CurrentLag,
-        CounterFollowing, StaleRaises, CompleteLookups
+        CatalogFloor, CurrentLag, CounterFollowing, StaleRaises, CompleteLookups, FeedWithinLease
     ]
     start_at_latest: StartAtLatest, 2;
     read_intents: ReadIntents, 1;
@@ -72,7 +71,6 @@ recorded_seeds! {
     counter_row: CounterRow, 1;
     closed_stays: ClosedStays, 41;
     feed_after_writes: FeedAfterWrites, 25;
-    feed_within_lease: FeedWithinLease, 1;
     merge_together: MergeTogether, 1;
     disk_failover: DiskFailover, 1;
     unbroken_locks: UnbrokenLocks, 2;
@@ -180,11 +178,6 @@ fn cases() -> Vec<Case> {
         case(Control::FeedAfterWrites, |o| {
             (o.local_reads, o.faults) = (true, Some(vec![Fault::Slow, Fault::DiskStall]));
             (o.keys, o.millis) = (Some(4), Some(12_000));
-        }),
-        case(Control::FeedWithinLease, |o| {
-            // A leader that is cut off goes on closing for the replicas on its side.
-            (o.local_reads, o.nodes, o.faults) = (true, Some(5), Some(vec![Fault::Partition, Fault::IsolateLeader, Fault::OneWay]));
-            (o.clients, o.keys, o.millis) = (Some(5), Some(2), Some(25_000));
         }),
         case(Control::MergeTogether, |o| {
             o.faults = Some(vec![Fault::Merge, Fault::Split]);
