@@ -1,7 +1,7 @@
 //! Finds tasks that keep the others of their thread waiting.
 //!
 //! All tasks of a node share a few threads, and a thread runs one poll at a time. So a poll that works for long holds up every task behind it. Builds
-//! with debug assertions measure each poll of a [`watched`] task. What took more than [`POLL_CPU_MAX`] is reported in the log, with the words [`HELD`].
+//! with debug assertions measure each poll of a [`watched`] task. What took more than `POLL_CPU_MAX` is reported in the log, with the words [`HELD`].
 //! The processor time of the thread counts, not the time that passed: a machine that is busy with something else makes no task guilty.
 //!
 //! * A thread that nobody else needs says so once ([`this_thread_is_nobody_elses`]), and what runs there may take as long as it likes.
@@ -16,7 +16,8 @@ use std::time::Duration;
 
 /// Longest that a poll may work, in processor time: 10 ms. Code that is not optimised takes about ten times as long for the same, and is to be told from code that is
 /// slow for its users.
-pub(crate) const POLL_CPU_MAX: Duration = Duration::from_millis(if cfg!(unoptimised) { 100 } else { 10 });
+#[cfg(debug_assertions)]
+const POLL_CPU_MAX: Duration = Duration::from_millis(if cfg!(unoptimised) { 100 } else { 10 });
 
 /// The message of each report: what tests look for in a node's log.
 pub const HELD: &str = "a task held a thread that others need";
