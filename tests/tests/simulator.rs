@@ -367,6 +367,13 @@ mod controls_of_regions {
         all_right((1..=3).map(|seed| Plan::with(seed, overrides.clone())).collect());
     }
 
+    /// In this seed a READ COMMITTED block commits at the snapshot of its first statement, loses the answer, and sends the request again.
+    #[test]
+    fn a_repeated_commit_at_an_earlier_snapshot_finds_its_own_versions() {
+        let overrides = Overrides { level: None, faults: None, millis: Some(12_000), ..scenario("regional_reads", Level::Serializable) };
+        all_right(vec![Plan::with(972, overrides)]);
+    }
+
     #[test]
     fn all_hold_while_regions_are_lost() {
         let faults = Some(vec![Fault::Partition, Fault::CrashCommitting, Fault::LeaseMove]);

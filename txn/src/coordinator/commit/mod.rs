@@ -220,7 +220,9 @@ impl Txn {
 
     async fn commit_writes(&mut self, commit: &Commit<'_>, progress: &mut Progress) -> Result<Timestamp, KvError> {
         let &Commit { writes, anchor, .. } = commit;
-        let mut at = self.commit_snapshot().max(self.reads.newest_locked()).max(commit.highest).max(self.commit_floor);
+        // The requests carry the snapshot. A leaseholder looks for the versions of a repeated request only from there on (C8).
+        self.read_ts = self.commit_snapshot();
+        let mut at = self.read_ts.max(self.reads.newest_locked()).max(commit.highest).max(self.commit_floor);
         let mut one_phase = !commit.large && !commit.is_detached && !self.is_ahead(self.hint) && self.packed.is_empty();
         let (mut on_the_way, mut may_delegate) = (true, true);
         let (mut backoff, mut pushes) = (Backoff::new(), 0);
