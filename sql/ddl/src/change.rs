@@ -53,7 +53,7 @@ pub enum Change<'a> {
     /// These go without a word, and what depends on them.
     Discard(Vec<Oid>),
     /// Pins the definitions of an earlier release. The function returns the new descriptor.
-    Pin(Arc<dyn Fn(&Arc<CatalogSnapshot>) -> Option<Descriptor> + Send + Sync>),
+    Pin(Arc<dyn Fn(&Arc<CatalogSnapshot>) -> Result<Option<Descriptor>> + Send + Sync>),
 }
 
 impl Change<'_> {
@@ -86,7 +86,7 @@ impl DdlRun<'_> {
                 self.leave_table(partition, copy)?;
                 self.renumber_pinned_columns(&before, partition)?;
             }
-            Change::Pin(pinned) => match pinned(&Arc::new(self.changes.snapshot().clone())) {
+            Change::Pin(pinned) => match pinned(&Arc::new(self.changes.snapshot().clone()))? {
                 Some(Descriptor::Relation(relation)) => self.changes.put_relation(*relation),
                 Some(other) => self.changes.put(other),
                 None => {}

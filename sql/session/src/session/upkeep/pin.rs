@@ -11,6 +11,7 @@ use meridian_sql_ddl::{condition_of_policy, query_of_policy};
 use meridian_sql_jobs::Run;
 
 use super::upgrade::open_session;
+use crate::cancel;
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
 use crate::catalog::pinned::{Definition, each_definition};
 use crate::catalog::snapshot::CatalogSnapshot;
@@ -38,7 +39,7 @@ pub(super) async fn pin_all(database: &Arc<Database>, run: &Run, catalog: &Arc<C
     let databases: Vec<(Oid, String)> = catalog.databases.values().map(|database| (database.id, database.name.clone())).collect();
     let mut failures = 0;
     for (oid, name) in databases {
-        let (objects, failures_before) = (unpinned(catalog, oid).await, failures);
+        let (objects, failures_before) = (unpinned(catalog, oid).await?, failures);
         for object in &objects {
             if let Err(error) = pin_one(database, run, catalog, oid, *object).await {
                 run.cancel_token().check()?;
@@ -68,29 +69,34 @@ fn objects_of(catalog: &CatalogSnapshot, database: Oid) -> Vec<Object> {
 }
 
 /// The objects of a database that the migration would change.
-async fn unpinned(catalog: &Arc<CatalogSnapshot>, database: Oid) -> Vec<Object> {
+async fn unpinned(catalog: &Arc<CatalogSnapshot>, database: Oid) -> Result<Vec<Object>> {
     let mut found = Vec::new();
     for object in objects_of(catalog, database) {
-        found.extend(pinned_descriptor(catalog, object, neutral_session()).map(|_| object));
+        found.extend(pinned_descriptor(catalog, object, neutral_session())?.map(|_| object));
         tokio::task::yield_now().await;
     }
-    found
+    Ok(found)
 }
 
 /// The descriptor of an object with its definitions pinned, if that is another one. `session` has the settings that read its literals.
-pub(in crate::session) fn pinned_descriptor(catalog: &Arc<CatalogSnapshot>, object: Object, session: &SessionView) -> Option<Descriptor> {
-    match object {
-        Object::Relation(oid) => {
-            let old = catalog.relations.get(&oid)?;
+pub(in crate::session) fn pinned_descriptor(
+    catalog: &Arc<CatalogSnapshot>,
+    object: Object,
+    session: &SessionView,
+) -> Result<Option<Descriptor>> {
+    let pinned = match object {
+        Object::Relation(oid) => catalog.relations.get(&oid).and_then(|old| {
             let new = with_context(catalog, session, (old.database, old.schema, old.owner), |cx| pinned_relation(cx, old));
             (new != **old).then(|| Descriptor::Relation(Box::new(new)))
-        }
-        Object::Type(oid) => {
-            let old = catalog.types.get(&oid)?;
+        }),
+        Object::Type(oid) => catalog.types.get(&oid).and_then(|old| {
             let new = with_context(catalog, session, (old.database, old.schema, old.owner), |cx| pinned_type(cx, old));
             (new != **old).then(|| Descriptor::Type(new.into()))
-        }
-    }
+        }),
+    };
+    // A shutdown, a cancellation or a lack of memory makes valid definitions fail to bind. The migration must then run again.
+    cancel::check()?;
+    Ok(pinned)
 }
 
 /// The search path of a definition's creator is not stored. Uses the one that its owner has by default, and then the object's own schema.
@@ -152,6 +158,7 @@ fn pinned_type(cx: &PlanContext<'_>, old: &TypeDescriptor) -> TypeDescriptor {
 fn replace(text: &mut String, pinned: Result<String>, object: &str) {
     match pinned {
         Ok(pinned) => *text = pinned,
+        Err(_) if cancel::check().is_err() => {}
         Err(error) => tracing::warn!(object, %error, "a stored definition is invalid, and is not pinned"),
     }
 }
@@ -163,4 +170,23 @@ fn query(cx: &PlanContext<'_>, text: &str) -> Result<String> {
 
 fn expression(cx: &PlanContext<'_>, text: &str, columns: &[Named<'_>], purpose: Purpose, expected: Option<Named<'_>>) -> Result<String> {
     stored::rewritten_text(cx, &parse_expression(text)?.1, columns, purpose, expected)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cancel::{CancelToken, Reason};
+    use crate::error::SqlState;
+
+    #[tokio::test]
+    async fn a_stopped_migration_does_not_report_an_object_as_pinned() {
+        let search = async {
+            let (token, catalog) = (CancelToken::default(), Arc::default());
+            token.attach();
+            assert!(pinned_descriptor(&catalog, Object::Relation(1), neutral_session()).unwrap().is_none());
+            token.stop(Reason::Shutdown);
+            pinned_descriptor(&catalog, Object::Relation(1), neutral_session()).map(|_| ())
+        };
+        assert_eq!(meridian_clock::heavy::movable(search).await.unwrap_err().code, SqlState::ADMIN_SHUTDOWN);
+    }
 }

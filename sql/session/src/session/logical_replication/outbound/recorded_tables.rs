@@ -37,7 +37,7 @@ pub(super) fn edit<'d>(
         if !is_patient {
             session.simple_query("SET lock_timeout = '1s'", &mut TextRows::default()).await?;
         }
-        let outcome = session.change_catalog_online(Change::Pin(Arc::new(edited))).await;
+        let outcome = session.change_catalog_online(Change::Pin(Arc::new(move |catalog| Ok(edited(catalog))))).await;
         session.close().await;
         outcome
     })
