@@ -236,6 +236,8 @@ pub enum Control {
     StaleRaises,
     /// A lookup in several regions returns early only with all its rows. Off: the first answer ends it.
     CompleteLookups,
+    /// A follower replica moves to the gateway of its region that reads it. Off: it stays, and that gateway reads at its neighbour.
+    ReplicasFollowReaders,
 }
 
 impl Control {

@@ -1,5 +1,6 @@
 //! What the layers above see of replication, and what replication tells them.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -311,7 +312,12 @@ pub trait RangeHost: Send + Sync + fmt::Debug {
     }
     /// For each of some ranges led here: the requests that `gateway` has lately sent to all ranges that its transactions use together with that one.
     fn note_group_requests(&self, _gateway: NodeId, _requests: &[(RangeId, u64)]) {}
+    /// For each of some ranges led here: the reads that followers in the region of `gateway` have served for it since its last report.
+    fn note_follower_reads(&self, _gateway: NodeId, _reads: &[(RangeId, u64)]) {}
 }
+
+/// Reads that followers have served, by range and gateway.
+pub type FollowerReads = BTreeMap<(RangeId, NodeId), u64>;
 
 /// What placement asks of a node's store (implemented by the store of Raft replicas, called by
 /// `placement::ReplicateQueue`, one call per range at a time).
@@ -337,6 +343,10 @@ pub trait RangeAdmin: Send + Sync + fmt::Debug {
     /// The sums of [`RangeHost::note_group_requests`] since the last call.
     fn take_group_requests(&self) -> Vec<((RangeId, NodeId), u64)> {
         Vec::new()
+    }
+    /// The sums of [`RangeHost::note_follower_reads`] since the last call.
+    fn take_follower_reads(&self) -> FollowerReads {
+        FollowerReads::new()
     }
     /// What the load of a range is like lately ([`crate::load_pattern`]); `None`: too little is known of it.
     fn load_shape(&self, _range: RangeId) -> Option<LoadPattern> {

@@ -38,7 +38,7 @@ recorded_seeds! {
         UndecidedEntries, LeafSnapshot, LeafReads, LeafOwnWrites, FragmentRetry, FlushBeforeIngest, IngestTimestamp, IngestedReads,
         IngestedDuplicates, StorageOwner, PageUnchanged, PageFence, ExchangeEnd, OverlaidRows, FastPathLocks, RelayedTimestamp,
         LeaseRelays, StatusOverlay, Copysets, UnsentCounts, LeaseProbes, KeyWriters, IndexCompanions, DetachedAnchors,
-        CatalogFloor, CurrentLag, CounterFollowing, StaleRaises, CompleteLookups, FeedWithinLease
+        CatalogFloor, CurrentLag, CounterFollowing, StaleRaises, CompleteLookups, FeedWithinLease, ReplicasFollowReaders
     ]
     start_at_latest: StartAtLatest, 2;
     read_intents: ReadIntents, 1;

@@ -367,6 +367,12 @@ mod controls_of_regions {
         all_right((1..=3).map(|seed| Plan::with(seed, overrides.clone())).collect());
     }
 
+    #[test]
+    fn replicas_follow_readers() {
+        let overrides = Overrides { nodes: Some(9), clock_error: Some(2), ..scenario("regional_readers", Level::ReadCommitted) };
+        assert_needs(Control::ReplicasFollowReaders, 1, overrides, "does not follow its reader");
+    }
+
     /// In this seed a READ COMMITTED block commits at the snapshot of its first statement, loses the answer, and sends the request again.
     #[test]
     fn a_repeated_commit_at_an_earlier_snapshot_finds_its_own_versions() {

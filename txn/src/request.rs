@@ -680,6 +680,8 @@ pub(crate) enum Envelope {
     Lags,
     /// The node's totals, or what it has counted since the last such question. Answered with `Vec<(Key, ReadCounts)>`.
     ReadCounts { are_recent: bool },
+    /// To a node, one-way: see `RangeHost::note_follower_reads`.
+    FollowerReads { gateway: NodeId, reads: Vec<(RangeId, u64)> },
 }
 
 /// The outcome of [`Envelope::DelegatedCommit`].

@@ -11,13 +11,15 @@
 //!
 //! **No thrashing.** Surplus is removed only above the replication factor, never because nodes became fewer. A move for balance needs a difference that
 //! the move itself cannot turn round ([`Policy::slack`]), and nothing is balanced while a node of the range is silent. A lease that follows its load asks
-//! only that its new holder is live. [`demand`] says why that ends too, and when a replica goes ahead of the lease.
+//! only that its new holder is live. [`demand`] says why that ends too, and when a replica goes ahead of the lease. In regions without the lease,
+//! replicas follow their readers (`readers`).
 
 pub(crate) mod balance;
 mod copyset_moves;
 mod decommission;
 pub mod demand;
 pub(crate) mod fit;
+pub(crate) mod readers;
 mod system;
 
 use std::cmp::Reverse;
@@ -27,6 +29,7 @@ use self::balance::{Footprint, Imbalance, Stores};
 pub use self::decommission::can_spare;
 use self::demand::{Afar, Demand};
 use self::fit::{Misfit, Wanted};
+use self::readers::{NO_READERS, Readers};
 pub(crate) use self::system::system_voters;
 use crate::api::{Locality, NodeId, RangeDescriptor, ReplicaRole};
 use crate::copysets::Copysets;
@@ -142,6 +145,7 @@ struct View<'a> {
     footprint: Footprint,
     us: NodeId,
     demand: Option<&'a Demand>,
+    readers: &'a Readers,
     voters: Vec<NodeId>,
     /// Replicas that do not vote.
     silent: Vec<NodeId>,
@@ -186,15 +190,16 @@ pub(crate) fn next_action(
     demand: Option<&Demand>,
 ) -> Action {
     let cluster = ClusterView { nodes, stores: &Stores::default(), copysets: &Copysets::default(), localities: &[], policy, us };
-    decide(range, Footprint::default(), wish, demand, cluster).action
+    decide(range, Footprint::default(), wish, demand, &NO_READERS, cluster).action
 }
 
-/// [`next_action`], with the sizes of the range and of the stores.
+/// [`next_action`], with the sizes of the range and of the stores, and the range's follower reads.
 pub(crate) fn decide(
     range: &RangeDescriptor,
     footprint: Footprint,
     wish: &SpanConfig,
     demand: Option<&Demand>,
+    readers: &Readers,
     cluster: ClusterView<'_>,
 ) -> Decision {
     let ClusterView { nodes, stores, copysets, localities, policy, us } = cluster;
@@ -205,7 +210,7 @@ pub(crate) fn decide(
         |role: ReplicaRole| range.replicas.iter().filter(|replica| replica.role == role).map(|replica| replica.node).collect::<Vec<_>>();
     let (voters, silent) = (of(ReplicaRole::Voter), of(ReplicaRole::NonVoter));
     let (wanted, home) = (Wanted::new(policy, wish), copyset_moves::home_of(range, copysets));
-    let view = View { policy, wanted, nodes, stores, copysets, localities, home, footprint, us, demand, voters, silent };
+    let view = View { policy, wanted, nodes, stores, copysets, localities, home, footprint, us, demand, readers, voters, silent };
     let live = view.voters.iter().filter(|node| view.health(**node) == Health::Live).count();
     if live * 2 <= view.voters.len() {
         // Without a quorum no change can be made, whatever is wrong.
@@ -221,7 +226,7 @@ pub(crate) fn decide(
         return needed;
     }
     let better = view.prefer().or_else(|| view.tend_silent()).map(Decision::from).or_else(|| view.change_copyset(range)).or(swap);
-    let for_load = || view.follow_load().or_else(|| view.bring_near()).map(Decision::from);
+    let for_load = || view.follow_load().or_else(|| view.bring_near()).or_else(|| view.follow_readers()).map(Decision::from);
     better.or_else(for_load).or_else(|| view.balance_lease()).unwrap_or(Decision::from(Action::Nothing))
 }
 
@@ -237,7 +242,8 @@ fn ideal(nodes: &[Candidate], policy: &Policy, wish: &SpanConfig) -> (usize, usi
     let (stores, copysets, footprint, voters, silent) =
         (&Stores::default(), &Copysets::default(), Footprint::default(), Vec::new(), Vec::new());
     let (localities, home, us, demand) = (&[], None, NodeId(0), None);
-    let mut view = View { policy, wanted, nodes, stores, copysets, localities, home, footprint, us, demand, voters, silent };
+    let mut view =
+        View { policy, wanted, nodes, stores, copysets, localities, home, footprint, us, demand, readers: &NO_READERS, voters, silent };
     let possible = nodes.iter().filter(|candidate| view.takes_replicas(candidate)).count();
     while view.voters.len() < attainable(wanted.voters(), possible)
         && let Some(node) = view.best_addition(&view.voters)
@@ -520,7 +526,8 @@ impl View<'_> {
         }
         let Imbalance { difference, threshold, step } = self.imbalance(remove, add);
         let may_go = || if remove == self.us { !self.is_held() } else { !self.afar(remove).nearly_below(self.afar(self.us)) };
-        if difference >= threshold && !self.is_away(add) && may_go() { (difference / step).ceil() as u64 } else { 0 }
+        let is_worth_it = difference >= threshold && !self.is_away(add) && !self.readers.would_fetch_back(remove, add);
+        if is_worth_it && may_go() { (difference / step).ceil() as u64 } else { 0 }
     }
 
     fn imbalance(&self, remove: NodeId, add: NodeId) -> Imbalance {
@@ -575,7 +582,9 @@ impl View<'_> {
         let all = [&self.voters[..], &self.silent].concat();
         let least = self.silent.iter().copied().min_by_key(|node| {
             let fit = self.misfit(&self.voters, &without(&self.silent, *node));
-            (sound(*node), fit, self.worth(*node, &all), Reverse(self.crowding(*node)))
+            // Readers keep a replica, unless `better` below would move it anyway.
+            let may_stay = (!self.stores.is_nearly_full(*node), !self.is_away(*node));
+            (sound(*node), fit, self.worth(*node, &all), may_stay, self.readers.reads(*node) as u64, Reverse(self.crowding(*node)))
         });
         if let Some(node) = least.filter(|node| self.silent.len() > wanted || banned(*node)) {
             return Some(Action::Remove(node));

@@ -39,6 +39,7 @@ use super::steps::{Planned, Running, Step};
 use crate::addressing::may_split_at;
 use crate::allocator::balance::{Footprint, Stores};
 use crate::allocator::demand::{Demand, Workload};
+use crate::allocator::readers::ReaderTable;
 use crate::allocator::{Action, Candidate, Policy, Why, decide, one_per_locality, system_voters};
 use crate::api::{AdminError, NodeId, RangeAdmin, RangeDescriptor, RangeId, SystemError};
 use crate::load_pattern::{LoadPattern, SPLIT_REQUESTS};
@@ -119,6 +120,8 @@ pub struct ReplicateQueue {
     settled: Mutex<Option<u64>>,
     /// What is asked of the ranges whose lease this node holds. Those that are asked anything are looked at in every pass.
     workload: Mutex<Workload>,
+    /// Locked after `workload`.
+    readers: Mutex<ReaderTable>,
     /// Leases given to where their load comes from.
     followed: AtomicU64,
     /// `None` until they have been read.
@@ -163,6 +166,7 @@ impl ReplicateQueue {
             waiting: Mutex::default(),
             settled: Mutex::default(),
             workload: Mutex::new(Workload::new(Instant::now())),
+            readers: Mutex::new(ReaderTable::new(Instant::now())),
             followed: AtomicU64::new(0),
             wishes: Mutex::default(),
             wishes_version: AtomicU64::new(0),
@@ -287,12 +291,16 @@ impl ReplicateQueue {
 
     /// Reports this node's load, and learns that of all. Also returns the ranges whose demand may have changed.
     fn exchange_loads(&self, ranges: &[Arc<RangeDescriptor>]) -> (Vec<RangeId>, Forecast) {
-        let (asked, requests) = {
+        let (mut asked, requests) = {
             let mut workload = self.workload.lock();
             let asked = workload.note(Instant::now(), ranges, self.admin.take_requests());
             workload.note_groups(self.admin.take_group_requests());
             (asked, workload.per_second())
         };
+        let follower_reads = self.admin.take_follower_reads();
+        self.readers.lock().update(Instant::now(), ranges, &follower_reads);
+        asked.extend(follower_reads.keys().map(|(range, _)| *range));
+        asked.sort_unstable();
         // Beside nodes of older releases only those figures are balanced that they know too.
         let requests = if self.is_at(Version::NEGOTIATED) { requests } else { 0 };
         let usage = if self.is_at(Version::LARGE_CLUSTERS) { self.admin.usage() } else { None };
@@ -309,7 +317,7 @@ impl ReplicateQueue {
         let mut removals = self.removals.lock();
         removals.retain(ranges);
         let (now, wishes, running) = (Instant::now(), self.wishes.lock().clone(), self.running.all());
-        let (mut waiting, workload) = (self.waiting.lock(), self.workload.lock());
+        let (mut waiting, workload, readers) = (self.waiting.lock(), self.workload.lock(), self.readers.lock());
         waiting.retain(|id, _| ranges.binary_search_by_key(id, |range| range.id).is_ok());
         running.values().for_each(|planned| forecast.foresee(planned, 0));
         let mut budget = self.budget(&forecast.peers(), now);
@@ -325,7 +333,8 @@ impl ReplicateQueue {
                 Some(split) => (split, 0),
                 None => {
                     let (wish, demand) = (wishes.at(&range.span.start), workload.with_group(range.id, self.us));
-                    let decision = decide(range, footprint, wish, demand.as_ref(), forecast.view(&self.options.policy));
+                    let decision =
+                        decide(range, footprint, wish, demand.as_ref(), readers.of(range.id), forecast.view(&self.options.policy));
                     (Step::Place(decision.action), decision.gap)
                 }
             };

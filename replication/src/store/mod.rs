@@ -100,8 +100,8 @@ pub use time_mark::time_mark;
 use crate::addressing::AddressPublisher;
 pub use crate::api::HotRange;
 use crate::api::{
-    AdminError, INITIAL_TERM, NodeId, NotLeaseholder, RangeAdmin, RangeDescriptor, RangeEvents, RangeHost, RangeId, RangeReplica,
-    ReplicaDescriptor, ReplicaId, ReplicaRole, RequestId, StoreUsage, SystemKv,
+    AdminError, FollowerReads, INITIAL_TERM, NodeId, NotLeaseholder, RangeAdmin, RangeDescriptor, RangeEvents, RangeHost, RangeId,
+    RangeReplica, ReplicaDescriptor, ReplicaId, ReplicaRole, RequestId, StoreUsage, SystemKv,
 };
 use crate::consistency::ChecksumReport;
 use crate::liveness::Peers;
@@ -139,6 +139,7 @@ pub struct Store {
     taken: Mutex<Instant>,
     /// See [`RangeHost::note_group_requests`].
     group_requests: Mutex<BTreeMap<(RangeId, NodeId), u64>>,
+    follower_reads: Mutex<FollowerReads>,
 }
 
 impl fmt::Debug for Store {
@@ -250,7 +251,12 @@ impl Store {
             .map(|(me, (requests, internal))| Worker::new(ctx.clone(), me.clone(), requests, internal))
             .collect();
         ctx.take_up_replicas(&mut workers)?;
-        let store = Arc::new(Store { ctx: ctx.clone(), taken: Mutex::new(Instant::now()), group_requests: Mutex::default() });
+        let store = Arc::new(Store {
+            ctx: ctx.clone(),
+            taken: Mutex::new(Instant::now()),
+            group_requests: Mutex::default(),
+            follower_reads: Mutex::default(),
+        });
         background::serve(&store);
         for worker in workers {
             tasks.spawn(Box::new(worker).run());
@@ -341,6 +347,11 @@ impl RangeHost for Store {
         requests.iter().for_each(|(range, count)| *sums.entry((*range, gateway)).or_default() += count);
     }
 
+    fn note_follower_reads(&self, gateway: NodeId, reads: &[(RangeId, u64)]) {
+        let mut sums = self.follower_reads.lock();
+        reads.iter().for_each(|(range, count)| *sums.entry((*range, gateway)).or_default() += count);
+    }
+
     fn limit_lead(&self, lead_max: std::time::Duration) {
         _ = self.ctx.closed.lead_max.set(lead_max);
     }
@@ -423,6 +434,10 @@ impl RangeAdmin for Store {
 
     fn take_group_requests(&self) -> Vec<((RangeId, NodeId), u64)> {
         std::mem::take(&mut *self.group_requests.lock()).into_iter().collect()
+    }
+
+    fn take_follower_reads(&self) -> FollowerReads {
+        std::mem::take(&mut *self.follower_reads.lock())
     }
 
     fn take_requests(&self) -> Vec<(RangeId, Vec<(NodeId, u64)>)> {

@@ -22,6 +22,7 @@ mod change_store;
 mod combined;
 mod delegation;
 mod demand;
+mod follower_reads;
 mod leads;
 mod lease_probes;
 mod leaseholders;
@@ -153,6 +154,7 @@ pub(crate) struct Router {
     /// When leaseholders of ranges that close ahead were last told of readers here.
     told: Reminder,
     leads: leads::Leads,
+    unreported_reads: follower_reads::UnreportedReads,
     /// When ranges were last looked up again.
     renewed: Reminder,
     /// When routes for forwarded calls were last confirmed.
@@ -201,6 +203,7 @@ impl Router {
             region_replicas: Default::default(),
             told: Reminder::default(),
             leads: Default::default(),
+            unreported_reads: Default::default(),
             renewed: Reminder::default(),
             confirmed: Reminder::default(),
             lost: Lost::default(),

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_clock::Timestamp;
-use meridian_replication::api::{NodeId, RangeId, RangeReplica};
+use meridian_replication::api::{NodeId, RangeId, RangeReplica, ReplicaRole};
 use meridian_replication::span_config::Closing;
 use meridian_storage::mvcc::Version;
 use meridian_storage::{Key, Version as Release};
@@ -197,7 +197,10 @@ impl Router {
         let get = Request::Get { gets: vec![PointGet { key: key.clone(), lock: None }] };
         let Response::Points(mut replies) = self.read_nearby(header, &get)?.ok()? else { return None };
         let reply = replies.pop()?;
-        replica.leader().inspect(|leader| self.note_remote_read(key, (replica.range_id(), *leader), true, reply.value.is_some()));
+        if let Some(leader) = replica.leader() {
+            self.note_remote_read(key, (replica.range_id(), leader), true, reply.value.is_some());
+            self.count_follower_read(replica.range_id(), leader);
+        }
         let version = reply.version.map(|(ts, writer)| Version { ts, writer, value: reply.value });
         Some((replica.range_id(), version))
     }
@@ -213,13 +216,16 @@ impl Router {
         self.leaseholders.applied(key, at)
     }
 
-    /// A read from a replica in this node's own region, if the leaseholder is in another and this node has none itself.
+    /// A read from a replica in this node's own region, if the leaseholder is in another and this node has none that is closed far enough.
     pub(crate) async fn read_in_region(&self, route: &Route, header: &Header, request: &Request) -> Option<Response> {
         let Target::Remote(leader) = &route.target else { return None };
-        if self.host.replica_for_key(&route.span.start).is_some() {
-            return None;
-        }
-        let descriptor = self.cache.read().get(&route.span.start)?.descriptor.clone();
+        let own_replica = self.host.replica_for_key(&route.span.start);
+        let descriptor = match &own_replica {
+            Some(replica) if replica.closed_timestamp() >= header.read_ts => return None,
+            // A replica that has just arrived, or has just been removed, knows the other one of its region.
+            Some(replica) => replica.descriptor(),
+            None => self.cache.read().get(&route.span.start)?.descriptor.clone(),
+        };
         let own = self.directory.node(self.node)?;
         let ours = own.locality.tier("region")?;
         let in_region = |node: NodeId| self.directory.node(node).filter(|info| info.locality.tier("region") == Some(ours));
@@ -227,11 +233,13 @@ impl Router {
             return None;
         }
         let near = |n: &NodeId| *n != self.node && in_region(*n).is_some_and(|info| info.live) && !self.links.is_unreached(*n);
-        let response = match descriptor.replicas.iter().map(|r| r.node).find(near) {
-            Some(near) => self.read_at(near, route, header, request).await,
+        // The descriptor may date from the middle of a move, after which only the newer replica is left.
+        let candidates = descriptor.replicas.iter().filter(|replica| near(&replica.node));
+        let response = match candidates.max_by_key(|replica| (replica.role != ReplicaRole::Learner, replica.id)) {
+            Some(replica) => self.read_at(replica.node, route, header, request).await,
             None => None,
         };
-        if response.is_none() {
+        if response.is_none() && own_replica.is_none() {
             // As long as the leaseholder stays and answers, nobody tells this node that a replica has come.
             self.renew_behind(route);
         }

@@ -78,7 +78,7 @@ impl Router {
     }
 
     /// The other live nodes of this region, if the cluster has several regions.
-    fn neighbours(&self) -> Vec<NodeId> {
+    pub(super) fn neighbours(&self) -> Vec<NodeId> {
         let (far, near): (Vec<_>, Vec<_>) = self.directory.nodes().into_iter().partition(|node| self.links.is_far(node.id));
         let are_asked = !far.is_empty() && self.all_know(Version::LARGE_CLUSTERS);
         near.into_iter().filter(|node| are_asked && node.live && node.id != self.node).map(|node| node.id).collect()

@@ -64,7 +64,7 @@ impl Router {
             Envelope::ReadCounts { are_recent } => postcard::to_stdvec(&self.counts_here(are_recent)),
             Envelope::PollCommits { after, until } => postcard::to_stdvec(&Box::pin(self.leaseholders.poll_all(after, until)).await),
             Envelope::Call(body) => Ok(self.answer_call(body).await),
-            Envelope::GroupRequests { .. } => return Err("a one-way message came as a KV request".into()),
+            Envelope::GroupRequests { .. } | Envelope::FollowerReads { .. } => return Err("a one-way message came as a KV request".into()),
             Envelope::Nearby(batch) => postcard::to_stdvec(&self.wait_for_nearby(&batch.header, &batch.request).await.and_then(Result::ok)),
             Envelope::Alive(attempts) => postcard::to_stdvec(&attempts.iter().map(|a| self.registry.is_alive(*a)).collect::<Vec<_>>()),
             Envelope::ObjectLocks(body) => object_locks.serve(&body).await,
@@ -185,6 +185,7 @@ impl Router {
             Ok(Envelope::Relay { to, body }) => self.links.pass_on_message(to, body),
             Ok(Envelope::ObjectLocks(body)) => object_locks.hear(&body),
             Ok(Envelope::GroupRequests { gateway, requests }) => self.host.note_group_requests(gateway, &requests),
+            Ok(Envelope::FollowerReads { gateway, reads }) => self.host.note_follower_reads(gateway, &reads),
             Ok(_) => tracing::warn!("a KV request came as a one-way message"),
             Err(e) => tracing::warn!(error = %e, "malformed KV message"),
         }

@@ -9,6 +9,7 @@ use proptest::prelude::*;
 use super::{apply, candidate, range_of};
 use crate::allocator::balance::{Footprint, Stores};
 use crate::allocator::demand::Demand;
+use crate::allocator::readers::NO_READERS;
 use crate::allocator::{Candidate, ClusterView, Policy, decide, one_per_locality, system_voters};
 use crate::api::{Locality, NodeId, RangeDescriptor, RangeId};
 use crate::copysets::Copysets;
@@ -77,7 +78,7 @@ impl Model {
         let decide_with = |localities: &[NodeId]| {
             let cluster =
                 ClusterView { nodes: &self.nodes, stores: &stores, copysets: &self.copysets, localities, policy, us: range.lease };
-            decide(&range.descriptor, footprint, &self.wish, Some(&range.demand), cluster).action
+            decide(&range.descriptor, footprint, &self.wish, Some(&range.demand), &NO_READERS, cluster).action
         };
         let action = decide_with(&one_per_locality(&self.nodes));
         assert!(self.copysets.sets().is_empty() || action == decide_with(&[]), "a search of all nodes decides otherwise");

@@ -10,10 +10,13 @@ use std::fmt::Write as _;
 use meridian_storage::Span;
 use proptest::prelude::*;
 
+use crate::allocator::balance::{Footprint, Stores};
 use crate::allocator::demand::Demand;
 use crate::allocator::fit::{Misfit, Wanted};
-use crate::allocator::{Action, Candidate, Policy, attainable, next_action};
+use crate::allocator::readers::Readers;
+use crate::allocator::{Action, Candidate, ClusterView, Policy, attainable, decide, next_action};
 use crate::api::{Locality, NodeId, RangeDescriptor, RangeId, ReplicaDescriptor, ReplicaId, ReplicaRole};
+use crate::copysets::Copysets;
 use crate::registry::{Duty, Health, NodeLoad};
 use crate::span_config::{Constraint, Demanded, Share, SpanConfig};
 
@@ -86,12 +89,15 @@ fn apply(action: Action, range: &mut RangeDescriptor, lease: &mut NodeId, nodes:
 /// Commands: `node N key=value…` (region, zone, replicas, leases, requests, health, duty), `range N… lease=N` (`silent=N,…`: those that do not vote), `learner N`, `factor N`,
 /// `run`, `asked NODE=REQUESTS…` (lately, from there; `asked unknown`: not watched for long enough), and `wish key=value…` (voters, replicas, placed, voters_placed, leases; a
 /// share is `N:+tier=value,…`, several stand between `;`).
+/// `read NODE=READS,…` lists each gateway's reports of follower reads, and `size MIB` sets the range's size.
 #[derive(Default)]
 struct Script {
     wish: SpanConfig,
     nodes: Vec<Candidate>,
     unknown: bool,
     demand: Demand,
+    readers: Readers,
+    footprint: Footprint,
     range: Option<RangeDescriptor>,
     lease: NodeIdOrZero,
     policy: Policy,
@@ -194,12 +200,23 @@ impl goldenscript::Runner for Script {
                     self.demand.0.insert(NodeId(gateway.parse()?), requests.parse()?);
                 }
             }
+            "read" => {
+                self.readers = Readers::default();
+                while let Some((gateway, reads)) = args.next_key() {
+                    for report in reads.split(',') {
+                        self.readers.add(NodeId(gateway.parse()?), report.parse()?);
+                    }
+                }
+            }
+            "size" => self.footprint.bytes = args.next_pos().ok_or("MiB")?.parse::<u64>()? << 20,
             "run" => {
                 let demand = (!self.unknown).then_some(&self.demand);
                 let range = self.range.as_mut().ok_or("no range")?;
                 let mut lease = NodeId(self.lease.0);
                 for _ in 0..20 {
-                    let action = next_action(range, &self.nodes, &self.policy, &self.wish, lease, demand);
+                    let (stores, copysets) = (&Stores::default(), &Copysets::default());
+                    let cluster = ClusterView { nodes: &self.nodes, stores, copysets, localities: &[], policy: &self.policy, us: lease };
+                    let action = decide(range, self.footprint, &self.wish, demand, &self.readers, cluster).action;
                     if !apply(action, range, &mut lease, &mut self.nodes) {
                         break;
                     }

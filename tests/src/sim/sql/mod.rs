@@ -13,6 +13,7 @@
 //!   upgrade     a run of its own: the migrations to cluster version 8 on nodes that die
 //!   jobs        a run of its own: the owners of background jobs fail
 //!   scale       a run of its own: the traffic of a large cluster, and the loss of a zone
+//!   readers     a run of its own: a replica follows its reader through the gateways of a region
 //!   backups     a run of its own: the archive, backups and restores, with the files in a `bucket` that fails
 //! ```
 //! A run: the schema is created; clients run scripts and an auditor checks snapshots while the nemesis strikes; everything heals; every
@@ -26,6 +27,7 @@ mod gateway;
 mod history;
 pub(super) mod jobs;
 mod loopback;
+mod readers;
 pub mod scale;
 mod scenarios;
 mod script;
@@ -70,7 +72,14 @@ const SESSIONS_MIN: usize = 3;
 
 /// The names of all scenarios.
 pub fn scenario_names() -> impl Iterator<Item = &'static str> {
-    scenarios::named().map(|(name, _)| name).chain([upgrade::NAME, jobs::NAME, backups::NAME, backups::NAME_WITH_LOADS, scale::NAME])
+    scenarios::named().map(|(name, _)| name).chain([
+        upgrade::NAME,
+        jobs::NAME,
+        backups::NAME,
+        backups::NAME_WITH_LOADS,
+        scale::NAME,
+        readers::NAME,
+    ])
 }
 
 /// What the seed of a run with SQL stands for.
@@ -119,6 +128,9 @@ pub async fn run_phases(cluster: &Arc<Cluster>) -> Result<(), String> {
     }
     if cluster.plan.overrides.is_about_scale() {
         return Box::pin(scale::run_phases(cluster, &mut rng)).await;
+    }
+    if cluster.plan.overrides.scenarios.as_deref().is_some_and(|names| names == [readers::NAME]) {
+        return Box::pin(readers::run_phases(cluster)).await;
     }
     if backups::is_chosen(&cluster.plan.overrides) {
         return timeout(JOBS_LIMIT, Box::pin(backups::run_phases(cluster, &mut rng))).await.map_err(|_| "the backups hang")?;
