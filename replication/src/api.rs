@@ -312,7 +312,7 @@ pub trait RangeHost: Send + Sync + fmt::Debug {
     }
     /// For each of some ranges led here: the requests that `gateway` has lately sent to all ranges that its transactions use together with that one.
     fn note_group_requests(&self, _gateway: NodeId, _requests: &[(RangeId, u64)]) {}
-    /// For each of some ranges led here: the reads that followers in the region of `gateway` have served for it since its last report.
+    /// For each of some ranges led here: the reads that a follower has served for `gateway` since its last report.
     fn note_follower_reads(&self, _gateway: NodeId, _reads: &[(RangeId, u64)]) {}
 }
 

@@ -582,8 +582,8 @@ impl View<'_> {
         let all = [&self.voters[..], &self.silent].concat();
         let least = self.silent.iter().copied().min_by_key(|node| {
             let fit = self.misfit(&self.voters, &without(&self.silent, *node));
-            // Readers keep a replica, unless `better` below would move it anyway.
-            let may_stay = (!self.stores.is_nearly_full(*node), !self.is_away(*node));
+            // Readers keep a live replica, unless `better` below would move it anyway.
+            let may_stay = (self.health(*node) == Health::Live, !self.stores.is_nearly_full(*node), !self.is_away(*node));
             (sound(*node), fit, self.worth(*node, &all), may_stay, self.readers.reads(*node) as u64, Reverse(self.crowding(*node)))
         });
         if let Some(node) = least.filter(|node| self.silent.len() > wanted || banned(*node)) {

@@ -1,7 +1,7 @@
 //! Moves a follower replica to the gateway that reads it.
 //!
 //! A region without the lease usually has one replica of a range, and its other gateways pay a network round trip for each read. Those reads never reach
-//! the leaseholder, so gateways report them. A replica then moves within its region to a gateway that reads more than twice as much as the replica's own
+//! the leaseholder, so followers report them by gateway. A replica then moves within its region to a gateway that reads more than twice as much as the replica's own
 //! node. Three conditions keep it from moving back and forth:
 //!
 //! * The difference must pay for the snapshot, so it grows with the range's size.

@@ -121,12 +121,10 @@ async fn send_remote_read(
     if past || router.may_be_near(route, header, &request) {
         if let Some(answer) = router.wait_for_nearby(header, &request).await {
             parallel.here.fetch_add(1, Ordering::Relaxed);
-            router.note_follower_read(route);
             return answer.map_err(SendError::Kv);
         }
         if let Some(response) = Box::pin(router.read_in_region(route, header, &request)).await {
             parallel.took(Trips { nodes: 1, regions: 0 });
-            router.note_follower_read(route);
             return Ok(response);
         }
     }

@@ -1,26 +1,27 @@
-//! Reports the reads that followers in this region have served for this gateway, so that placement can move those replicas here
+//! Reports the reads that followers on this node have served, by gateway, so that placement can move those replicas to their readers
 //! (`meridian_replication::allocator::readers`).
 //!
-//! The read that ends an interval sends the report, so an idle gateway sends nothing.
+//! The follower reports, because a gateway that only reads at followers learns of no split and of no move of a lease. The read that ends an interval
+//! sends the report, so an idle node sends nothing.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use meridian_replication::api::{NodeId, RangeId};
+use meridian_replication::api::{FollowerReads, NodeId, RangeId};
 use meridian_storage::Version;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::{Route, Router, Target};
-use crate::request::Envelope;
+use super::Router;
+use crate::attempt::{self, NOBODY};
+use crate::request::{Envelope, Header};
 
 const REPORT_EVERY: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 struct Interval {
     began: Instant,
-    /// By leaseholder and range.
-    reads: BTreeMap<NodeId, BTreeMap<RangeId, u64>>,
+    reads: FollowerReads,
 }
 
 /// The reads that are not reported yet.
@@ -29,31 +30,33 @@ pub(super) struct UnreportedReads(Mutex<Option<Interval>>);
 
 impl UnreportedReads {
     /// Counts a read. Returns the interval if it is over.
-    fn count(&self, range: RangeId, leader: NodeId) -> Option<Interval> {
+    fn count(&self, range: RangeId, gateway: NodeId) -> Option<Interval> {
         let (mut current, now) = (self.0.lock(), Instant::now());
-        let interval = current.get_or_insert_with(|| Interval { began: now, reads: BTreeMap::new() });
-        *interval.reads.entry(leader).or_default().entry(range).or_default() += 1;
+        let interval = current.get_or_insert_with(|| Interval { began: now, reads: FollowerReads::new() });
+        *interval.reads.entry((range, gateway)).or_default() += 1;
         current.take_if(|interval| now >= interval.began + REPORT_EVERY)
     }
 }
 
 impl Router {
-    /// Counts a read that a replica on this node or in its region has served in place of the leaseholder of `route`.
-    pub(crate) fn note_follower_read(&self, route: &Route) {
-        if let Target::Remote(leader) = route.target {
-            self.count_follower_read(route.range, leader);
-        }
-    }
-
-    pub(super) fn count_follower_read(&self, range: RangeId, leader: NodeId) {
-        if !self.links.is_far(leader) {
+    /// Counts a transaction's read that the replica on this node has served.
+    pub(super) fn note_follower_read(&self, range: RangeId, header: &Header) {
+        if header.attempt == NOBODY {
             return;
         }
-        let Some(interval) = self.unreported_reads.count(range, leader) else { return };
-        if self.all_know(Version::LOCAL_READS) && !self.neighbours().is_empty() {
-            for (leader, reads) in interval.reads {
-                self.tell_node(leader, &Envelope::FollowerReads { gateway: self.node, reads: reads.into_iter().collect() });
+        let Some(interval) = self.unreported_reads.count(range, attempt::coordinator(header.attempt)) else { return };
+        if !self.all_know(Version::LOCAL_READS) || self.neighbours().is_empty() {
+            return;
+        }
+        let mut reports: BTreeMap<(NodeId, NodeId), Vec<(RangeId, u64)>> = BTreeMap::new();
+        for ((range, gateway), count) in interval.reads {
+            if let Some(leader) = self.host.replica(range).and_then(|replica| replica.leader()).filter(|leader| self.links.is_far(*leader))
+            {
+                reports.entry((leader, gateway)).or_default().push((range, count));
             }
+        }
+        for ((leader, gateway), reads) in reports {
+            self.tell_node(leader, &Envelope::FollowerReads { gateway, reads });
         }
     }
 }

@@ -326,6 +326,7 @@ impl Router {
         let answer = self.leaseholders.read_closed(&*replica, header, request)?;
         self.follower_reads.fetch_add(answer.is_ok().into(), Ordering::Relaxed);
         self.note_read(&replica, key, header.read_ts);
+        self.note_follower_read(replica.range_id(), header);
         Some(answer)
     }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_clock::Timestamp;
-use meridian_replication::api::{NodeId, RangeId, RangeReplica, ReplicaRole};
+use meridian_replication::api::{NodeId, RangeDescriptor, RangeId, RangeReplica, ReplicaRole};
 use meridian_replication::span_config::Closing;
 use meridian_storage::mvcc::Version;
 use meridian_storage::{Key, Version as Release};
@@ -197,10 +197,7 @@ impl Router {
         let get = Request::Get { gets: vec![PointGet { key: key.clone(), lock: None }] };
         let Response::Points(mut replies) = self.read_nearby(header, &get)?.ok()? else { return None };
         let reply = replies.pop()?;
-        if let Some(leader) = replica.leader() {
-            self.note_remote_read(key, (replica.range_id(), leader), true, reply.value.is_some());
-            self.count_follower_read(replica.range_id(), leader);
-        }
+        replica.leader().inspect(|leader| self.note_remote_read(key, (replica.range_id(), *leader), true, reply.value.is_some()));
         let version = reply.version.map(|(ts, writer)| Version { ts, writer, value: reply.value });
         Some((replica.range_id(), version))
     }
@@ -226,17 +223,11 @@ impl Router {
             Some(replica) => replica.descriptor(),
             None => self.cache.read().get(&route.span.start)?.descriptor.clone(),
         };
-        let own = self.directory.node(self.node)?;
-        let ours = own.locality.tier("region")?;
-        let in_region = |node: NodeId| self.directory.node(node).filter(|info| info.locality.tier("region") == Some(ours));
-        if in_region(*leader).is_some() {
+        if !self.links.is_far(*leader) {
             return None;
         }
-        let near = |n: &NodeId| *n != self.node && in_region(*n).is_some_and(|info| info.live) && !self.links.is_unreached(*n);
-        // The descriptor may date from the middle of a move, after which only the newer replica is left.
-        let candidates = descriptor.replicas.iter().filter(|replica| near(&replica.node));
-        let response = match candidates.max_by_key(|replica| (replica.role != ReplicaRole::Learner, replica.id)) {
-            Some(replica) => self.read_at(replica.node, route, header, request).await,
+        let response = match self.neighbour_with_replica(&descriptor) {
+            Some(neighbour) => self.read_at(neighbour, route, header, request).await,
             None => None,
         };
         if response.is_none() && own_replica.is_none() {
@@ -244,6 +235,17 @@ impl Router {
             self.renew_behind(route);
         }
         response
+    }
+
+    /// Another live node of this region that has a replica of the range.
+    fn neighbour_with_replica(&self, descriptor: &RangeDescriptor) -> Option<NodeId> {
+        let is_live = |node: NodeId| self.directory.node(node).is_some_and(|info| info.live) && !self.links.is_unreached(node);
+        let near = descriptor
+            .replicas
+            .iter()
+            .filter(|replica| replica.node != self.node && is_live(replica.node) && !self.links.is_far(replica.node));
+        // The descriptor may date from the middle of a move, after which only the newer replica is left.
+        near.max_by_key(|replica| (replica.role != ReplicaRole::Learner, replica.id)).map(|replica| replica.node)
     }
 
     async fn read_at(&self, near: NodeId, route: &Route, header: &Header, request: &Request) -> Option<Response> {

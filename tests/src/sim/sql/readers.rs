@@ -1,16 +1,17 @@
-//! A reader changes between the gateways of one region, and that region's replica must follow it each time.
+//! A reader changes between the gateways of one region, and that region's replica must follow it each time, also after a move of the lease.
 //!
 //! Before each page the primary region commits a write, which the page must see. While the replica moves, no page may leave the region.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_replication::api::RangeHost as _;
+use meridian_replication::api::{RangeAdmin as _, RangeHost as _, ReplicaRole};
 use meridian_storage::Key;
 use tokio::time::{Instant, sleep};
 
 use super::jobs::{process, run, run_with_retries, wait_until};
 use super::storage;
+use crate::sim::all_served;
 use crate::sim::cluster::Cluster;
 
 /// The name under which `--scenarios` asks for this run. It needs `--nodes 6` or more.
@@ -42,9 +43,20 @@ pub(super) async fn run_phases(cluster: &Arc<Cluster>) -> Result<(), String> {
     let key = storage::row_keys(&*process(cluster, 0)?, "page").await?.pop().ok_or("the table has no row")?;
     sleep(LIMIT / 4).await;
     for gateway in region.iter().chain(&region[..1]) {
+        read_page(cluster, *gateway).await?;
+        move_lease(cluster, &key).await?;
         attract_replica(cluster, *gateway, &region, &key).await?;
     }
     Ok(())
+}
+
+/// Gateways that only read do not notice this.
+async fn move_lease(cluster: &Arc<Cluster>, key: &Key) -> Result<(), String> {
+    let served = all_served(cluster).await?;
+    let (range, holder) = served.iter().find(|(range, _)| range.span.contains(key)).ok_or("the row has no range")?;
+    let other = range.replicas.iter().find(|replica| replica.role == ReplicaRole::Voter && replica.node != holder.id());
+    let other = other.ok_or("the range has one voter")?.node;
+    holder.store.transfer_lease(range.id, other).await.map_err(|error| format!("moving the lease: {error}"))
 }
 
 /// Reads at `gateway` until it is the only node of `region` with a replica of `key`.
