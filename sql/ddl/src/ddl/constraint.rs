@@ -3,7 +3,7 @@
 use sqlparser::ast;
 
 use super::inherit::note_private;
-use super::names::quote;
+use super::names::{first_free_name, quote};
 use super::partition::{merge_foreign_keys, must_have_partition_key};
 use super::regions::beside_regions;
 use super::{DdlRun, Job, JobError, MAX_INDEX_COLUMNS, VALUES};
@@ -58,6 +58,7 @@ impl DdlRun<'_> {
         self.tablespace(key.tablespace.as_deref());
         let (schema, table_name) = (relation.schema, relation.name.clone());
         let taken = own_names(relation);
+        let is_free = constraint.name.as_ref().map_or(Ok(()), |name| self.key_name_must_be_free(relation, name));
         let RelationKind::Table(table) = &mut relation.kind else { return Err(SqlError::internal("a key of no table")) };
         if key.primary && table.primary_key().is_some() {
             let message = format!("multiple primary keys for table \"{table_name}\" are not allowed");
@@ -78,10 +79,8 @@ impl DdlRun<'_> {
         }
         let all_names: Vec<&str> = columns.iter().chain(&key.include).map(String::as_str).collect();
         let include = column_ids(table, &table_name, &key.include)?;
+        is_free?;
         let name = match &constraint.name {
-            Some(name) if taken.contains(name) || self.owner_of_name(schema, name).is_some() => {
-                return Err(SqlError::new(SqlState::DUPLICATE_TABLE, format!("relation \"{name}\" already exists")));
-            }
             Some(name) => name.clone(),
             None if key.primary => self.choose_name(schema, &table_name, "", "pkey", &taken),
             None => self.choose_name(schema, &table_name, &all_names.join("_"), "key", &taken),
@@ -143,6 +142,15 @@ impl DdlRun<'_> {
         Ok(())
     }
 
+    /// A key or an exclusion constraint names its index too, so no relation of the schema and no constraint of the table may have that name.
+    pub(super) fn key_name_must_be_free(&self, relation: &RelationDescriptor, name: &str) -> Result<()> {
+        self.must_be_free(relation.schema, name)?;
+        if relation.name == name || index_names(relation).any(|index| index == name) {
+            return Err(SqlError::new(SqlState::DUPLICATE_TABLE, format!("relation \"{name}\" already exists")));
+        }
+        constraint_name_must_be_free(relation, name)
+    }
+
     /// Adds a CHECK constraint.
     pub(super) async fn add_check(
         &mut self,
@@ -153,9 +161,9 @@ impl DdlRun<'_> {
     ) -> Result<()> {
         let bound = self.analyzer.expression(self.changes.snapshot(), Some(relation), expr, DataType::BOOL, NO_TYPMOD, "CHECK")?;
         let oid = self.store.allocate_oid().await?;
-        let taken = own_names(relation);
+        let taken = constraint_names(relation);
         let name = match name {
-            Some(name) if constraint_names(relation).contains(&name) => {
+            Some(name) if taken.contains(&name) => {
                 let message = if self.catalog().relations.contains_key(&relation.id) {
                     format!("constraint \"{name}\" for relation \"{}\" already exists", relation.name)
                 } else {
@@ -169,7 +177,7 @@ impl DdlRun<'_> {
                 let columns = relation.table().map(|t| t.columns.as_slice()).unwrap_or_default();
                 let used = if bound.contains("tableoid") { vec![] } else { columns_used(&bound, columns) };
                 let one = if let [one] = used[..] { columns.iter().find(|c| c.id == one) } else { None };
-                self.choose_name(relation.schema, &relation.name, one.map_or("", |c| &c.name), "check", &taken)
+                first_free_name(&relation.name, one.map_or("", |c| &c.name), "check", |name| taken.contains(name))
             }
         };
         if let RelationKind::Table(table) = &mut relation.kind {
@@ -233,7 +241,7 @@ impl DdlRun<'_> {
                 return Err(SqlError::new(SqlState::DUPLICATE_OBJECT, message));
             }
             Some(name) => name.clone(),
-            None => self.choose_name(relation.schema, &relation.name, &key.columns.join("_"), "fkey", &taken),
+            None => first_free_name(&relation.name, &key.columns.join("_"), "fkey", |name| taken.contains(name)),
         };
         comparable(&own, &ids, &target_table, &referenced, &name)?;
         refuse_writing_generated(&own, &ids, action(key.on_delete), action(key.on_update))?;
@@ -531,17 +539,31 @@ fn refuse_writing_generated(
     Err(SqlError::new(SqlState::SYNTAX_ERROR, message))
 }
 
-/// Names that a table itself will take in its schema.
+/// `42710` if the table has a constraint of this name.
+pub(super) fn constraint_name_must_be_free(relation: &RelationDescriptor, name: &str) -> Result<()> {
+    if constraint_names(relation).iter().any(|other| other == name) {
+        let message = format!("constraint \"{name}\" for relation \"{}\" already exists", relation.name);
+        return Err(SqlError::new(SqlState::DUPLICATE_OBJECT, message));
+    }
+    Ok(())
+}
+
+fn index_names(relation: &RelationDescriptor) -> impl Iterator<Item = &String> {
+    relation.table().into_iter().flat_map(TableDescriptor::all_indexes).map(|index| &index.name)
+}
+
+/// The names of a table, its indexes and its constraints.
 pub(super) fn own_names(relation: &RelationDescriptor) -> Vec<String> {
     let mut names = constraint_names(relation);
+    names.extend(index_names(relation).cloned());
     names.push(relation.name.clone());
     names
 }
 
-/// Names of a table's constraints and indexes.
+/// Names of a table's constraints. An index that enforces none may have the name of one.
 pub(super) fn constraint_names(relation: &RelationDescriptor) -> Vec<String> {
     let Some(table) = relation.table() else { return vec![] };
-    let indexes = table.all_indexes().map(|i| i.name.clone());
+    let indexes = table.all_indexes().filter(|i| i.constraint.is_some()).map(|i| i.name.clone());
     let checks = table.checks.iter().map(|c| c.name.clone());
     indexes.chain(checks).chain(table.foreign_keys.iter().map(|f| f.name.clone())).collect()
 }

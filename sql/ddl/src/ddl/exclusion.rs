@@ -54,10 +54,7 @@ impl DdlRun<'_> {
         let include = relation.table().map(|t| column_ids(t, &table_name, &exclusion.include)).transpose()?.unwrap_or_default();
         names.extend(exclusion.include.iter().cloned());
         let name = match &constraint.name {
-            Some(name) if taken.contains(name) || self.owner_of_name(schema, name).is_some() => {
-                return Err(SqlError::new(SqlState::DUPLICATE_TABLE, format!("relation \"{name}\" already exists")));
-            }
-            Some(name) => name.clone(),
+            Some(name) => self.key_name_must_be_free(relation, name).map(|()| name.clone())?,
             None => self.choose_name(schema, &table_name, &names.join("_"), "excl", &taken),
         };
         let predicate = match &exclusion.predicate {

@@ -175,13 +175,18 @@ impl DdlRun<'_> {
 
     /// PostgreSQL's `ChooseRelationName`: `name1_name2_label`, shortened to fit, numbered until free.
     pub(super) fn choose_name(&self, schema: Oid, table: &str, columns: &str, label: &str, also_taken: &[String]) -> String {
-        for attempt in 0_u32.. {
-            let label = if attempt == 0 { label.to_owned() } else { format!("{label}{attempt}") };
-            let name = object_name(table, columns, &label);
-            if self.owner_of_name(schema, &name).is_none() && !also_taken.contains(&name) {
-                return name;
-            }
-        }
-        unreachable!("there are more names than objects")
+        first_free_name(table, columns, label, |name| self.owner_of_name(schema, name).is_some() || also_taken.contains(name))
     }
+}
+
+/// `table_columns_label`, shortened to fit, and numbered until it is free.
+pub(super) fn first_free_name(table: &str, columns: &str, label: &str, is_taken: impl Fn(&String) -> bool) -> String {
+    for attempt in 0_u32.. {
+        let label = if attempt == 0 { label.to_owned() } else { format!("{label}{attempt}") };
+        let name = object_name(table, columns, &label);
+        if !is_taken(&name) {
+            return name;
+        }
+    }
+    unreachable!("there are more names than objects")
 }

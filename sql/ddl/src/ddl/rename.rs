@@ -15,7 +15,7 @@ use sqlparser::ast::{self, Ident, ObjectNamePart, TableFactor};
 
 use super::DdlRun;
 use super::alter::not_a_table;
-use super::constraint::{constraint_names, undefined_constraint};
+use super::constraint::{constraint_name_must_be_free, undefined_constraint};
 use crate::catalog::descriptor::*;
 use crate::catalog::names::columns_used;
 use crate::catalog::partition::each_part;
@@ -189,14 +189,11 @@ impl DdlRun<'_> {
     pub(super) fn rename_constraint(&mut self, id: Oid, old: &str, new: &str) -> Result<()> {
         let mut relation = self.current(id)?;
         let table_name = relation.name.clone();
-        if constraint_names(&relation).iter().any(|n| n == new) {
-            let message = format!("constraint \"{new}\" for relation \"{table_name}\" already exists");
-            return Err(SqlError::new(SqlState::DUPLICATE_OBJECT, message));
-        }
         let is_key = relation.table().is_some_and(|t| t.all_indexes().any(|i| i.name == old && i.constraint.is_some()));
         if is_key {
             self.must_be_free(relation.schema, new)?;
         }
+        constraint_name_must_be_free(&relation, new)?;
         let RelationKind::Table(table) = &mut relation.kind else { return Err(not_a_table(&table_name)) };
         let keys = std::iter::once(&mut table.primary).chain(&mut table.indexes).filter(|i| i.constraint.is_some()).map(|i| &mut i.name);
         let checks = table.checks.iter_mut().map(|c| &mut c.name);

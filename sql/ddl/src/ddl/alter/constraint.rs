@@ -101,6 +101,9 @@ impl DdlRun<'_> {
         let new_name = constraint.name.clone().unwrap_or_else(|| name.to_owned());
         if new_name != name {
             self.must_be_free(schema, &new_name)?;
+        }
+        super::super::constraint::constraint_name_must_be_free(&relation, &new_name)?;
+        if new_name != name {
             let message = format!("ALTER TABLE / ADD CONSTRAINT USING INDEX will rename index \"{name}\" to \"{new_name}\"");
             self.notice(SqlState::SUCCESS, message);
         }

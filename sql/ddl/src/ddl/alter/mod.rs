@@ -130,6 +130,9 @@ impl DdlRun<'_> {
             let new_name = match action {
                 AlterAction::RenameTo(to) => {
                     self.must_be_free(relation.schema, to)?;
+                    if relation.table().is_some_and(|t| t.all_indexes().any(|index| index.name == name && index.constraint.is_some())) {
+                        super::constraint::constraint_name_must_be_free(&relation, to)?;
+                    }
                     to.clone()
                 }
                 _ => name.to_owned(),
