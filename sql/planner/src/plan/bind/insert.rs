@@ -398,9 +398,9 @@ impl Binder<'_> {
         let (existing, target) = self.row_entry(relation, alias)?;
         self.are_columns_of(named.place, &existing);
         let view_guards = self.view_guards(named, &target)?;
-        let target = self.entry_as_named(named, &target)?;
+        let target = RelEntry { schema: proposed.schema.clone(), ..self.entry_as_named(named, &target)? };
         self.add_system_columns(&target, relation, &existing, RowVersion::Matched);
-        let excluded = RelEntry { name: "excluded".into(), cols: proposed.cols.clone(), ..target.clone() };
+        let excluded = RelEntry { name: "excluded".into(), schema: None, cols: proposed.cols.clone(), ..target.clone() };
         // PostgreSQL refuses an unqualified column as ambiguous. Here it means the target, as `compatibility.md` says.
         let star = target.cols.clone();
         self.scopes.push(Scope {

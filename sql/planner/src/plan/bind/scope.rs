@@ -460,13 +460,12 @@ impl Binder<'_> {
 
     /// `missing FROM-clause entry for table "x"`, or why a table that is there cannot be used.
     pub(super) fn missing_from(&self, table: &Ident) -> SqlError {
-        let hidden = self.scopes.iter().any(|s| s.hidden.contains(&table.value));
-        let renamed = self
-            .scopes
-            .iter()
-            .rev()
-            .flat_map(|s| &s.entries)
-            .find(|e| e.table.as_ref().is_some_and(|(relation, _)| relation.name == table.value) && e.name != table.value);
+        let hidden = self.scopes.iter().any(|s| s.hidden.contains(&table.value) || s.entries.iter().any(|e| e.name == table.value));
+        let relation_of = |entry: &RelEntry| entry.oid.and_then(|oid| self.cx.catalog.relations.get(&oid));
+        let renamed =
+            self.scopes.iter().rev().flat_map(|s| &s.entries).find(|e| {
+                relation_of(e).is_some_and(|relation| relation.name == table.value) && e.name != table.value && e.name != "excluded"
+            });
         let error = if let Some(entry) = renamed {
             SqlError::new(SqlState::UNDEFINED_TABLE, format!("invalid reference to FROM-clause entry for table \"{}\"", table.value))
                 .hint(format!("Perhaps you meant to reference the table alias \"{}\".", entry.name))

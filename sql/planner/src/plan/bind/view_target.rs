@@ -372,6 +372,9 @@ impl Binder<'_> {
             self.oids_of_heirs.insert(first.id, id);
         }
         below.oid = Some(target.named().id);
+        if target.is_view() && below.schema.is_some() {
+            below.schema = self.cx.catalog.schemas.get(&target.named().schema).map(|schema| schema.name.clone());
+        }
         // Reading a computed column of a view needs the right to read that column of the view.
         let computed = below.cols.iter().filter(|column| self.computed.contains_key(&column.id));
         for column in computed {
