@@ -621,6 +621,7 @@ select convert('\xc3a4'::bytea, 'UTF8', 'LATIN1'), convert('\xe4'::bytea, 'latin
 select macaddr8(macaddr '08:00:2b:01:02:03'), macaddr(macaddr8 '08:00:2b:ff:fe:01:02:03');
 select macaddr(macaddr8 '08:00:2b:01:02:03:04:05');
 select family(inet_client_addr()), inet_client_port() > 0;
+select inet_server_addr(), current_setting('listen_addresses');
 select pg_typeof(null), pg_typeof('x'), pg_typeof('x' || 'y');
 
 -- What differs each time is asked for the rows that are answered, in their order; what rows are sorted by is what they show.

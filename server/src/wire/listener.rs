@@ -280,6 +280,7 @@ impl SqlListener {
         start.facts = vec![
             ("max_connections", max_connections.to_string()),
             ("superuser_reserved_connections", reserved_connections.to_string()),
+            ("listen_addresses", ends.to.ip().to_canonical().to_string()),
             ("port", ends.to.port().to_string()),
             ("ssl", if self.config.keys.is_some() { "on" } else { "off" }.to_owned()),
         ];

@@ -58,11 +58,14 @@ pub(super) const COMPARISON: &[Entry] = six! {
     "macaddr8_eq" "macaddr8_ne" "macaddr8_lt" "macaddr8_le" "macaddr8_gt" "macaddr8_ge": |x| order(&x[0], &x[1])?;
 };
 
+/// A session without a client, such as a job's, has no addresses.
+fn address_or_null(address: &str) -> Datum {
+    address.parse::<std::net::IpAddr>().map_or(Datum::Null, |address| made(Inet::host(address)))
+}
+
 pub(super) const ENTRIES: &[Entry] = &[
-    s("inet_client_addr", |cx, _| {
-        let address = super::host_and_port(&cx.session.client).0.parse::<std::net::IpAddr>();
-        Ok(address.map_or(Datum::Null, |address| made(Inet::host(address))))
-    }),
+    s("inet_client_addr", |cx, _| Ok(address_or_null(super::host_and_port(&cx.session.client).0))),
+    s("inet_server_addr", |cx, _| Ok(cx.session.settings.get("listen_addresses").map_or(Datum::Null, |address| address_or_null(address)))),
     s("inet_client_port", |cx, _| Ok(super::host_and_port(&cx.session.client).1.map_or(Datum::Null, Datum::Int4))),
     s("network_cmp", |_, x| Ok(three_way(inet(&x[0])?.cmp(inet(&x[1])?)))),
     s("network_larger", |_, x| Ok(if inet(&x[0])? > inet(&x[1])? { x[0].clone() } else { x[1].clone() })),

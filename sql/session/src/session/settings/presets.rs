@@ -13,6 +13,7 @@ pub const PRESETS: &[Setting] = &[
     preset("data_directory_mode", "0700", "The mode that pg_recvlogical gives its files."),
     preset("fsync", "on", "Always on: a commit is on disk before it returns."),
     preset("hot_standby", "off", "Always off: no node is a standby."),
+    preset("listen_addresses", "", "The address of this node that the client has connected to."),
     preset("log_timezone", "UTC", "Always UTC: the zone of times in the log."),
     preset("max_function_args", "100", "Limit on the arguments of one function call."),
     preset("max_logical_replication_workers", "32", "Limit on the subscriptions of a cluster."),
