@@ -22,6 +22,7 @@ mod forms;
 mod golden;
 mod hash;
 mod icu_case;
+mod input_output;
 mod integer;
 mod json;
 pub mod like;
@@ -263,6 +264,8 @@ fn topics() -> Vec<&'static [args::Entry]> {
         forms::SENDS,
         forms::THREE_WAYS,
         forms::ENTRIES,
+        input_output::INPUTS,
+        input_output::OUTPUT,
     ];
     all.extend(aggregate::TOPICS);
     all.extend(format::TOPICS);

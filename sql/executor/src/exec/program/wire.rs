@@ -69,6 +69,10 @@ pub(crate) fn pushable(function: &FunctionDef, needs: &mut Needs) -> bool {
     if matches!(function.name, "hstore" | "populate_record") && function.args.first().is_some_and(|ty| ty.is_pseudo()) {
         return false;
     }
+    // The input and output functions of types may need the session and the catalog, whatever their volatility.
+    if function.returns == DataType::CSTRING || function.args.contains(&DataType::CSTRING) {
+        return false;
+    }
     // A leaseholder does not know the database's `LC_CTYPE`.
     if follows_ctype(function) && has_ascii_letters() {
         return false;
