@@ -4,11 +4,11 @@ use std::borrow::Cow;
 
 use super::Cx;
 use super::cells::{Row, array, row, vector};
-use super::definitions::{index_definition, stored_query, view_definition};
+use super::definitions::{index_definition, view_definition};
 use super::extras::SequenceInfo;
 use super::operator_classes::{class_oid, default_class};
-use super::toast;
 use super::view::{View, shown_columns, shown_indexes};
+use super::{rule_action, toast};
 use crate::catalog::advice::ReplicaIdentity;
 use crate::catalog::descriptor::*;
 use crate::catalog::{collation, row_ttl};
@@ -32,7 +32,9 @@ pub(crate) fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
         "pg_indexes" => pg_indexes(cx),
         "pg_rewrite" => {
             // The rule that makes a view a view; its OID is the view's.
-            let rule = |r: &RelationDescriptor, query: &str| row![r.id, "_RETURN", r.id, '1', 'O', true, "<>", stored_query(query)];
+            let rule = |r: &RelationDescriptor, query: &str| {
+                row![r.id, "_RETURN", r.id, '1', 'O', true, "<>", rule_action::of_view(&cx.view, r, query)]
+            };
             let materialized = cx.materialized().map(|(r, m)| rule(r, &m.query));
             cx.views().map(|(r, v)| rule(r, &v.query)).chain(materialized).collect()
         }

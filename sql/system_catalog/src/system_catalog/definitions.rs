@@ -64,7 +64,7 @@ pub(crate) fn view_definition(view: &View, relation: &RelationDescriptor, pretty
 }
 
 /// A query in the catalog's own words.
-pub(crate) fn stored_query(query: &str) -> String {
+fn stored_query(query: &str) -> String {
     format!(" {};", shown_query(query.trim().trim_end_matches(';')))
 }
 

@@ -72,6 +72,7 @@ pub mod report;
 mod roles;
 mod routines;
 mod row_types;
+mod rule_action;
 mod shown;
 mod simple_bodies;
 mod statistics;

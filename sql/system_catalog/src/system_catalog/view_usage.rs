@@ -11,7 +11,7 @@ use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlState};
 use crate::plan::PlanContext;
 use crate::plan::bind::extension_calls::ExtensionCalls;
-use crate::plan::bind::view_reads::{columns_read, columns_read_by};
+use crate::plan::bind::view_reads::{column_origins, columns_read, columns_read_by};
 use crate::value::neutral_session;
 
 fn bind(catalog: &Arc<CatalogSnapshot>, database: Oid, query: &str) -> Result<Vec<(Oid, u32)>> {
@@ -43,6 +43,16 @@ pub(crate) fn routine_columns(view: &View, routine: &Routine) -> Vec<(Oid, u32)>
 /// The columns that a query names, each by relation and number.
 pub(crate) fn columns(view: &View, query: &str) -> Vec<(Oid, u32)> {
     bind(&view.catalog, view.database, query).unwrap_or_default()
+}
+
+/// For each result column of a query, the relation and the number of the column that it shows unchanged.
+pub(crate) fn origins(view: &View, query: &str) -> Vec<Option<(Oid, u32)>> {
+    let numbered = |(relation, id): (Oid, i16)| {
+        let id = u32::try_from(id).ok()?;
+        Some((relation, view.catalog.relations.get(&relation).map_or(id, |relation| relation.attnum(id))))
+    };
+    let origins = with_context(&view.catalog, view.database, |cx| column_origins(cx, query)).unwrap_or_default();
+    origins.into_iter().map(|origin| origin.and_then(numbered)).collect()
 }
 
 /// The primary keys, among those of `tables`, without which a query would have columns that are neither grouped nor aggregated.

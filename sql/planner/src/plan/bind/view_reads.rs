@@ -10,6 +10,7 @@ use crate::error::{Result, SqlError};
 use crate::front::variables::Variables;
 use crate::front::{self, Statement};
 use crate::plan::PlanContext;
+use crate::plan::logical::ColId;
 
 /// Binds a view's stored query, and returns the columns that it names, each by relation and number.
 ///
@@ -17,6 +18,14 @@ use crate::plan::PlanContext;
 /// Those of the query, if it is not valid in the catalog of `cx`.
 pub fn columns_read(cx: &PlanContext<'_>, query: &str) -> Result<Vec<(Oid, u32)>> {
     read_with(cx, query, None)
+}
+
+/// For each result column of a view's stored query, the relation and the id of the column that it shows unchanged.
+///
+/// # Errors
+/// As for [`columns_read`].
+pub fn column_origins(cx: &PlanContext<'_>, query: &str) -> Result<Vec<Option<(Oid, i16)>>> {
+    bind_stored(cx, query, None, |binder, output| output.iter().map(|(id, _)| binder.cols[*id].origin).collect())
 }
 
 /// The same for the body of a routine. A body that is a string names no columns until it runs.
@@ -38,13 +47,22 @@ pub fn columns_read_by(cx: &PlanContext<'_>, routine: &Routine) -> Result<Vec<(O
 }
 
 fn read_with(cx: &PlanContext<'_>, query: &str, variables: Option<Arc<Variables>>) -> Result<Vec<(Oid, u32)>> {
+    bind_stored(cx, query, variables, |binder, _| std::mem::take(&mut binder.asked).finish(&binder.cols).own_reads())
+}
+
+fn bind_stored<T>(
+    cx: &PlanContext<'_>,
+    query: &str,
+    variables: Option<Arc<Variables>>,
+    inspect: fn(&mut Binder<'_>, &[(ColId, String)]) -> T,
+) -> Result<T> {
     let no_query = || SqlError::internal("a view without a query");
     let parsed = front::parse_one(query)?.ok_or_else(no_query)?;
     let (Statement::Query { ast, .. } | Statement::Dml(ast)) = &parsed.statement else { return Err(no_query()) };
     front::with_stack(parsed.depth, || {
         let mut params = Vec::new();
         let mut binder = Binder::new(cx, &parsed.source, &mut params).with_variables(variables);
-        binder.statement(ast)?;
-        Ok(std::mem::take(&mut binder.asked).finish(&binder.cols).own_reads())
+        let output = binder.statement(ast)?.output;
+        Ok(inspect(&mut binder, &output))
     })
 }
