@@ -16,6 +16,10 @@ FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN pg_attribute a 
 WHERE nspname IN ('pg_catalog', 'information_schema') AND relkind IN ('r', 'v')
 GROUP BY 1, 2, 3, 4, 5 ORDER BY n.nspname DESC, c.relname COLLATE "C";
 
+\o sql/catalog/src/catalog/system_keys.txt
+SELECT conrelid, string_agg(attname, ' ' ORDER BY attnum) FROM pg_constraint JOIN pg_attribute ON attrelid = conrelid AND attnum = ANY (conkey)
+WHERE connamespace = 11 AND contype = 'p' GROUP BY 1 ORDER BY 1;
+
 \o sql/session/src/session/settings/pg_settings.txt
 SELECT name, category, context, vartype, unit FROM pg_settings ORDER BY name COLLATE "C";
 

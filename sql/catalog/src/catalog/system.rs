@@ -74,6 +74,12 @@ pub fn relations() -> &'static [SystemRelation] {
     &RELATIONS
 }
 
+/// The columns of the primary key of a system table.
+pub fn primary_key(table: Oid) -> Option<impl Iterator<Item = &'static str>> {
+    let mut keys = include_str!("system_keys.txt").lines().filter_map(|line| line.split_once('|'));
+    keys.find(|(oid, _)| oid.parse() == Ok(table)).map(|(_, columns)| columns.split(' '))
+}
+
 /// A system relation by its name alone: no two schemas share one.
 pub fn relation_named(name: &str) -> Option<&'static SystemRelation> {
     BY_NAME.get(name).map(|i| &RELATIONS[*i]).or_else(|| statement_views::find(|view| view.name == name))

@@ -412,7 +412,7 @@ impl Binder<'_> {
         let is_column = |(col, field): (&ScopeCol, &(String, Expr))| matches!(field.1, Expr::Column { ordinal, .. } if ordinal == col.id);
         let is_row = |entry: &&RelEntry| entry.cols.len() == parts.fields.len() && entry.cols.iter().zip(&parts.fields).all(is_column);
         let Some(entry) = self.scopes.last().and_then(|scope| scope.entries.iter().find(is_row)) else { return Ok(false) };
-        if !has_grouped_key(entry, grouping) {
+        if !self.has_grouped_key(entry, grouping) {
             let message = format!("column \"{}.*\" must appear in the GROUP BY clause or be used in an aggregate function", entry.name);
             return Err(SqlError::new(SqlState::GROUPING_ERROR, message));
         }
@@ -427,14 +427,23 @@ impl Binder<'_> {
             return true;
         }
         let depends =
-            self.scopes.last().and_then(|scope| table_with(&scope.entries, id)).is_some_and(|entry| has_grouped_key(entry, grouping));
+            self.scopes.last().and_then(|scope| table_with(&scope.entries, id)).is_some_and(|entry| self.has_grouped_key(entry, grouping));
         if depends {
             grouping.add_to_all_sets(id, self.column_expr(id));
         }
         depends
     }
 
-    /// The same for an inheritance parent. Its key is not unique among its heirs, so the column takes its value from any row of the group.
+    /// Whether every grouping set has the whole primary key of this table.
+    fn has_grouped_key(&self, entry: &RelEntry, grouping: &Grouping) -> bool {
+        let of_system_table = || {
+            let column = |name: &str| entry.cols.iter().map(|col| col.id).find(|id| self.cols[*id].name == name);
+            crate::catalog::system::primary_key(entry.oid?)?.map(column).collect()
+        };
+        entry.table.as_ref().map_or_else(of_system_table, determining_key).is_some_and(|key| grouping.always_has(&key))
+    }
+
+    /// As [`Self::depends_on_group`], for an inheritance parent. Its key is not unique among its heirs, so the column takes its value from any row of the group.
     fn sample_of_parent(&mut self, id: ColId, grouping: &mut Grouping) -> Option<ColId> {
         if let Some((_, sample)) = grouping.sampled.iter().find(|sampled| sampled.0 == id) {
             return Some(*sample);
@@ -475,11 +484,6 @@ fn table_with(entries: &[RelEntry], id: ColId) -> Option<&RelEntry> {
         (RelKind::Relation, None) if entry.cols.iter().any(|col| col.id == id) => Some(entry),
         _ => None,
     })
-}
-
-/// Whether every grouping set has the whole primary key of this table.
-fn has_grouped_key(entry: &RelEntry, grouping: &Grouping) -> bool {
-    entry.table.as_ref().and_then(determining_key).is_some_and(|key| grouping.always_has(&key))
 }
 
 /// The columns of a table's primary key, if it determines the other columns at all times.
