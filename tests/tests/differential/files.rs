@@ -45,7 +45,7 @@ file_tests! {
     stored_collations strings subqueries subquery_operators system_columns table_options table_statistics tablefunc templates setting_rights names_and_places transaction_modes
     temporary_routines triggers triggers_and_keys triggers_catalog triggers_order triggers_reentrant type_collations user_casts
     user_operators user_text_search volatile_sources volume whole_rows write_targets
-    constraint_names qualified_columns input_output view_origins catalog_groups
+    constraint_names qualified_columns input_output view_origins catalog_groups generated_by_routines
 }
 
 file_tests! {

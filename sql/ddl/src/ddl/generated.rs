@@ -98,6 +98,9 @@ impl DdlRun<'_> {
             return Err(SqlError::unsupported("a generation expression that the partitions of a table do not share"));
         }
         refuse_generated_source(&expr.to_string(), &old)?;
+        if old.by_row().is_some_and(|by_row| by_row.column == column.id) {
+            self.analyzer.expression(self.changes.snapshot(), Some(&old), expr, column.ty, column.typmod, "PARTITION BY")?;
+        }
         column.generated =
             Some(self.analyzer.expression(self.changes.snapshot(), Some(&old), expr, column.ty, column.typmod, "GENERATED")?);
         check_virtual(column, before)?;

@@ -85,6 +85,7 @@ fn purpose(what: &str) -> Purpose {
         "CHECK" => Purpose::Check,
         "WHERE" => Purpose::Predicate,
         "USING" => Purpose::Other,
+        "PARTITION BY" => Purpose::PartitionKey,
         _ => Purpose::Generated,
     }
 }

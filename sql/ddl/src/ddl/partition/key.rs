@@ -95,12 +95,7 @@ impl DdlRun<'_> {
             error
         })?;
         if crate::catalog::routine::pinned_in(&found.text).next().is_some() {
-            // Rows are routed where no function can be called, so the rules of generated columns apply.
-            let generated = self.analyzer.expression(self.changes.snapshot(), Some(&*relation), expr, found.ty, found.typmod, "GENERATED");
-            generated.map_err(|mut error| {
-                error.message = error.message.replace("column generation expressions", "partition key expressions");
-                error
-            })?;
+            self.analyzer.expression(self.changes.snapshot(), Some(&*relation), expr, found.ty, found.typmod, "PARTITION BY")?;
         }
         self.must_route_under_collations(relation, &found.text)?;
         let name = relation.name.clone();

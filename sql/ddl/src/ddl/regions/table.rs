@@ -64,6 +64,12 @@ impl DdlRun<'_> {
         // The type may be a new one.
         let regions = self.regions_around(relation)?;
         let column = region_column(relation, column, ty)?;
+        if let Some(text) = relation.table().and_then(|table| table.column(column)?.generated.as_deref())
+            && crate::catalog::routine::pinned_in(text).next().is_some()
+        {
+            let expr = crate::front::parse_expression(text)?.1;
+            self.analyzer.expression(self.changes.snapshot(), Some(&*relation), &expr, ty, NO_TYPMOD, "PARTITION BY")?;
+        }
         let (collations, classes) = (BTreeMap::new(), BTreeMap::new());
         let division = Division { by: PartitionBy::List, key: vec![column], collations, classes, parts: self.parts_by_region(&regions) };
         let RelationKind::Table(table) = &mut relation.kind else { return Err(SqlError::internal("a locality of no table")) };

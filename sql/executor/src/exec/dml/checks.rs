@@ -56,8 +56,8 @@ pub(in crate::exec) async fn check_with_calls(
         return check_constraints(relation, checks, row, cx);
     }
     for (ordinal, expr) in &checks.generated {
-        let is_indexed = table_of(relation)?.columns.get(*ordinal).is_some_and(|column| column.index_expression);
-        let value = value_as(index_role(relation, cx).filter(|_| is_indexed), expr, row, cx).await?;
+        let is_generated = table_of(relation)?.columns.get(*ordinal).is_some_and(|column| column.generated.is_some());
+        let value = value_as(index_role(relation, cx).filter(|_| is_generated), expr, row, cx).await?;
         row[*ordinal] = value;
     }
     must_be_complete(relation, row, cx)?;

@@ -37,7 +37,7 @@ pub(crate) async fn value_as(role: Option<Oid>, expr: &Expr, row: &[Datum], cx: 
     value
 }
 
-/// The role for the functions of an index while a statement writes rows. A schema change that copies rows builds the index.
+/// The role for the functions of indexes and generated columns. A schema change that copies rows runs them as the table's owner.
 pub(super) fn index_role(relation: &RelationDescriptor, cx: &ExecContext<'_>) -> Option<Oid> {
     cx.state.triggers.is_internal.then_some(relation.owner)
 }

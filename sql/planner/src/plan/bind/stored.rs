@@ -36,6 +36,8 @@ pub enum Purpose {
     Check,
     /// GENERATED … STORED: immutable.
     Generated,
+    /// A partition key or a region: immutable, and computed where no routine can be called.
+    PartitionKey,
     /// Partial index predicate: immutable.
     Predicate,
     /// Key of an index: immutable.
@@ -51,6 +53,7 @@ impl Purpose {
     fn immutability_error(self) -> Option<&'static str> {
         match self {
             Purpose::Generated => Some("generation expression is not immutable"),
+            Purpose::PartitionKey => Some("functions in partition key expression must be marked IMMUTABLE"),
             Purpose::Predicate => Some("functions in index predicate must be marked IMMUTABLE"),
             Purpose::Key => Some("functions in index expression must be marked IMMUTABLE"),
             _ => None,
@@ -62,6 +65,7 @@ impl Purpose {
             Purpose::Default => "DEFAULT expressions",
             Purpose::Check => "check constraints",
             Purpose::Generated => "column generation expressions",
+            Purpose::PartitionKey => "partition key expressions",
             Purpose::Predicate => "index predicates",
             Purpose::Key => "index expressions",
             Purpose::CopyFilter => "COPY FROM WHERE conditions",
@@ -93,7 +97,7 @@ pub fn stored_text(
     if let Some(message) = purpose.immutability_error() {
         let computed = bind_ast(cx, &Source::new(""), expr, columns, purpose, None)?;
         let is_call = |e: &Expr| matches!(e, Expr::ExecutorCall { function, .. } if crate::plan::routine::is_routine(function.0));
-        if purpose == Purpose::Generated && any(&computed, &is_call) {
+        if purpose == Purpose::PartitionKey && any(&computed, &is_call) {
             let error = SqlError::unsupported(format!("a function that cannot be inlined in {}", purpose.name()));
             return Err(error.hint("Use a function in SQL whose body is one expression without subqueries. If it calls other functions of users, write it as RETURN expression."));
         }
@@ -262,7 +266,7 @@ pub(super) fn bind_scalar(
     }
     let place = purpose.name();
     // Whatever the table's OID will be.
-    let oid = matches!(purpose, Purpose::Check | Purpose::Generated).then_some(0);
+    let oid = matches!(purpose, Purpose::Check | Purpose::Generated | Purpose::PartitionKey).then_some(0);
     let entry = RelEntry {
         name: String::new(),
         schema: None,
