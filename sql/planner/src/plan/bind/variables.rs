@@ -136,8 +136,8 @@ impl Binder<'_> {
     /// `$1` in a block is the first argument of its function, under that name.
     pub(super) fn argument(&mut self, name: &str, span: Span) -> Result<Option<Expr>> {
         let Some(variables) = self.variables_here() else { return Ok(None) };
-        match variables.meaning(&[name], false)? {
-            Some(meaning) => self.meant(&variables, meaning, span).map(Some),
+        match self.variable(&variables, &[Ident::with_span(span, name)], false)? {
+            Some(value) => Ok(Some(value)),
             None => self.fail(span, SqlState::UNDEFINED_PARAMETER, format!("there is no parameter {name}")),
         }
     }

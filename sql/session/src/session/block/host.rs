@@ -33,7 +33,7 @@ use crate::procedural::{Host, with_context};
 use crate::session::Session;
 use crate::session::api;
 use crate::session::api::ResultSink;
-use crate::session::filled_in::{Argument, of_query, with_variables};
+use crate::session::filled_in::{self, Argument, of_query, with_variables};
 use crate::session::plan_cache::Planned;
 use crate::session::routine::{CallQuery, Control, ProcedureCall};
 use crate::session::run::{Commit, Ran as Run, not_in_stable_function};
@@ -233,12 +233,13 @@ impl<'a> BlockHost<'a> {
             return Ok(parsed);
         }
         let query = with_variables(&query, |expr| {
-            let first = match expr {
-                ast::Expr::Identifier(name) => name,
-                ast::Expr::CompoundIdentifier(names) => names.first()?,
+            let span = match expr {
+                ast::Expr::Identifier(name) => name.span,
+                ast::Expr::CompoundIdentifier(names) => names.first()?.span,
+                ast::Expr::Value(ast::ValueWithSpan { value: ast::Value::Placeholder(_), span }) => *span,
                 _ => return None,
             };
-            let (used, ty) = variables.at(first.span.start)?;
+            let (used, ty) = variables.at(span.start)?;
             let typmod = match (frame.kind(used.slot), used.field) {
                 (Kind::Value(_, typmod), _) => typmod,
                 (Kind::Record(Some(fields), _), Some(at)) => fields.get(at)?.typmod,
@@ -248,7 +249,7 @@ impl<'a> BlockHost<'a> {
             Some(Argument { value: frame.used(used), ty, typmod, collation: variables.collation(parameter) })
         })?;
         let statement = Statement::Ddl(Ast::new(of_query(create, query), parsed.depth + 8));
-        Ok(Parsed { statement, ..parsed.clone() })
+        Ok(Parsed { statement, parameters: 0, ..parsed.clone() })
     }
 
     /// Runs a statement that has no plan.
@@ -285,18 +286,20 @@ impl<'a> BlockHost<'a> {
         let mut last = None;
         // Only the last statement's rows are looped over, so the others run to their end.
         let rows_max = if statements.len() > 1 && matches!(wanted, Wanted::All(..)) { 0 } else { rows_max };
+        let params: Arc<[Datum]> = values.iter().map(|value| value.value.clone()).collect();
         for mut parsed in statements {
             self.session.look_anew();
+            if (is_planned(&parsed) || filled_in::contained(&parsed).is_some()) && parsed.parameters > values.len() {
+                return Err(SqlError::new(SqlState::UNDEFINED_PARAMETER, format!("there is no parameter ${}", values.len() + 1)));
+            }
             if !is_planned(&parsed) {
+                let types: Vec<DataType> = values.iter().map(|value| value.ty).collect();
+                let parsed = filled_in::with_values(&parsed, &types, &params)?.unwrap_or(parsed);
                 last = Some(self.run_other(&parsed, wanted.clone()).await?);
                 continue;
             }
             parsed.variables = self.session.env.routines.transition.clone().map(Variables::of_transition);
-            if parsed.parameters > values.len() {
-                return Err(SqlError::new(SqlState::UNDEFINED_PARAMETER, format!("there is no parameter ${}", values.len() + 1)));
-            }
             let types: Vec<Option<DataType>> = values.iter().map(|value| Some(value.ty)).collect();
-            let params: Arc<[Datum]> = values.iter().map(|value| value.value.clone()).collect();
             last = loop {
                 let planned = self.session.plan(&parsed, &types, false).await?;
                 self.last = Some(planned.prepared.asked.clone());
