@@ -136,12 +136,13 @@ pub fn choose_overload(signatures: &[&[DataType]], args: &[DataType]) -> Overloa
         (param, DataType::RECORD) if param.is_composite() => DataType::RECORD,
         (param, _) => param,
     };
-    let candidate = |(item, params): (usize, &&[DataType])| Candidate {
-        item,
-        params: params.iter().zip(&args).map(effective).collect(),
-        variadic: false,
+    let candidate = |(item, declared): (usize, &&[DataType])| {
+        let bases: Vec<DataType> = declared.iter().zip(&args).map(effective).collect();
+        // A parameter of a domain takes what its base type takes, but is neither an exact match nor a preferred type.
+        let params = declared.iter().zip(&bases).map(|(declared, base)| if declared.is_domain() { *declared } else { *base }).collect();
+        can_coerce(&args, &bases).then_some(Candidate { item, params, variadic: false })
     };
-    let candidates = signatures.iter().enumerate().map(candidate).filter(|c| can_coerce(&args, &c.params)).collect();
+    let candidates = signatures.iter().enumerate().filter_map(candidate).collect();
     match select(candidates, &args) {
         Selection::None => Overload::None,
         Selection::One(chosen) => Overload::One(chosen.item),
@@ -331,7 +332,8 @@ fn select<T>(candidates: Vec<Candidate<T>>, args: &[DataType]) -> Selection<T> {
         && known.all(|k| k == first)
     {
         let assumed = vec![*first; args.len()];
-        let mut fitting: Vec<Candidate<T>> = candidates.into_iter().filter(|c| can_coerce(&assumed, &c.params)).collect();
+        let fits = |c: &Candidate<T>| can_coerce(&assumed, &c.params.iter().map(|param| param.stored()).collect::<Vec<_>>());
+        let mut fitting: Vec<Candidate<T>> = candidates.into_iter().filter(fits).collect();
         if fitting.len() == 1 {
             return fitting.pop().map_or(Selection::None, Selection::One);
         }

@@ -1,0 +1,23 @@
+-- An operator or a function over a domain does not compete with those over the domain's base type.
+create domain word as text;
+create domain amount as int;
+create function alike(word, word) returns bool language sql as 'select lower($1) = lower($2)';
+create operator = (leftarg = word, rightarg = word, function = alike);
+select 'a'::varchar = 'A'::varchar, 'a'::text = 'A'::varchar, 'a'::name = 'A'::varchar, 'a' = 'A', 'a'::varchar = 'A';
+select 'a'::word = 'A'::word, 'a'::word = 'A', 'a'::word = 'A'::text, 'a'::word = 'A'::varchar;
+select 'a'::varchar in ('A', 'b'), 'a'::varchar = any ('{A}'::varchar[]), nullif('a'::varchar, 'A');
+select count(*) from information_schema.tables where table_type = 'base table';
+create function pick(word) returns text return 'word';
+create function pick(text) returns text return 'text';
+select pick('a'), pick('a'::varchar), pick('a'::word), pick('a'::text);
+create function choose(amount, int) returns text return 'amount';
+create function choose(int, bigint) returns text return 'int';
+select choose(1::amount, 1);
+select choose(1, 1);
+select choose(1::smallint, 1);
+select choose(1, 1::smallint);
+create function only_word(word) returns text return 'word';
+create function only_word(int) returns text return 'int';
+select only_word('a'), only_word('a'::varchar), only_word(1::amount);
+create function lower(word) returns text return 'mine';
+select lower('A'::varchar), lower('A'), lower('A'::word);
