@@ -1,11 +1,13 @@
 //! Server messages. Those with text take the client's encoding, and fail with `22P05` if it has no character for something: then nothing of them is there.
 
+use std::borrow::Cow;
+
 use bytes::{BufMut, BytesMut};
 use meridian_sql::encoding::Encoding;
 use meridian_sql::error::{Result, SqlError};
 use meridian_sql::session::RESULT_TYPE_CHANGED;
 use meridian_sql::session::api::{Field, Format, NotificationResponse, TransactionStatus};
-use meridian_sql::types::{DataType, Datum, Io, limits, write_binary, write_text};
+use meridian_sql::types::{DataType, Datum, Io, ctid_handles, limits, write_binary, write_text};
 use pgwire::messages::Message;
 use pgwire::messages::data::ParameterDescription;
 
@@ -181,6 +183,10 @@ pub fn data_row(
                 output.put_i32(-1);
                 continue;
             }
+            let datum = &*match field.format {
+                Format::Text => Cow::Borrowed(datum),
+                Format::Binary => ctid_handles::for_binary_output(datum, io),
+            };
             let _claim = match field.format {
                 Format::Text => limits::reserve_text_form(datum)?,
                 Format::Binary => limits::reserve_binary_form(datum)?,

@@ -2,12 +2,16 @@
 
 use std::cmp::Ordering;
 
-use super::args::{i4, mismatch};
+use super::args::{Entry, i4, mismatch, s};
+use super::compare::three_way;
 use super::order::order;
 use super::{FunctionBody, FunctionDef, TypedFn, Volatility};
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::codec::{decode_key, encode_key};
-use crate::types::{Array, DataType, Datum, Other};
+use crate::types::{Array, DataType, Datum, Other, ctid_handles};
+
+/// The most rows in a block of PostgreSQL.
+const ROWS_PER_BLOCK: u16 = 291;
 
 /// `(key columns…)`: the `ctid` of a row.
 pub static CTID: FunctionDef = typed("ctid", DataType::TID, true, |_, types, x| Ok(Other::RowKey(encode(types, x)?.into()).into()));
@@ -18,6 +22,11 @@ pub static KEY_COLUMN: FunctionDef = typed("ctid_key", DataType::ANY, false, |_,
     let Datum::Array(ctids) = &x[0] else { return key_column(&x[0], at, types) };
     let elements = ctids.elements.iter().map(|ctid| key_column(ctid, at, types)).collect::<Result<_>>()?;
     Ok(Datum::Array(Array { element: types[at], dims: ctids.dims.clone(), elements }.into()))
+});
+
+/// `(tid)`: whether it is a block and an offset, and not the `ctid` of a row.
+pub static IS_POSITION: FunctionDef = typed("tid_is_position", DataType::BOOL, true, |_, _, x| {
+    Ok(Datum::Bool(matches!(&x[0], Datum::Other(tid) if matches!(**tid, Other::Tid(..)))))
 });
 
 const fn typed(name: &'static str, returns: DataType, strict: bool, body: TypedFn) -> FunctionDef {
@@ -54,19 +63,49 @@ fn key_column(ctid: &Datum, at: usize, types: &[DataType]) -> Result<Datum> {
     }
 }
 
-/// The order of two values of type `tid`. `(0,0)` is below every row, as in PostgreSQL.
+/// The `ctid` of a row on one side, and a block and an offset on the other. The last field says whether the row is on the left.
+fn row_and_position(a: &Datum, b: &Datum) -> Option<(u32, u16, bool)> {
+    let (Datum::Other(a), Datum::Other(b)) = (a, b) else { return None };
+    match (&**a, &**b) {
+        (Other::RowKey(_), Other::Tid(block, offset)) => Some((*block, *offset, true)),
+        (Other::Tid(block, offset), Other::RowKey(_)) => Some((*block, *offset, false)),
+        _ => None,
+    }
+}
+
+/// # Errors
+/// `0A000` for the `ctid` of a row and any block and offset but `(0,0)`.
+fn are_equal(a: &Datum, b: &Datum) -> Result<bool> {
+    match row_and_position(a, b) {
+        Some((0, 0, _)) | None => Ok(order(a, b)?.is_eq()),
+        Some(_) => Err(no_blocks()),
+    }
+}
+
+/// The order of two values of type `tid`. All rows count as lying in block 0, so ranges that cover all blocks have each row once.
 ///
 /// # Errors
-/// `0A000` for the `ctid` of a row and any other block and offset.
-pub(super) fn tid_order(a: &Datum, b: &Datum) -> Result<Ordering> {
-    if let (Datum::Other(x), Datum::Other(y)) = (a, b)
-        && let (Other::RowKey(_), Other::Tid(block, offset)) | (Other::Tid(block, offset), Other::RowKey(_)) = (&**x, &**y)
-        && (*block, *offset) != (0, 0)
-    {
-        return Err(no_blocks());
-    }
-    order(a, b)
+/// `0A000` for the `ctid` of a row and a position that would divide the rows of that block, or that is a handle of another transaction.
+fn tid_order(a: &Datum, b: &Datum) -> Result<Ordering> {
+    let Some((block, offset, is_row_left)) = row_and_position(a, b) else { return order(a, b) };
+    let of_row = match (block, offset) {
+        (0, 0 | 1) => Ordering::Greater,
+        (0, ..ROWS_PER_BLOCK) => return Err(no_blocks()),
+        _ if ctid_handles::is_handle(block, offset) => return Err(no_blocks()),
+        _ => Ordering::Less,
+    };
+    Ok(if is_row_left { of_row } else { of_row.reverse() })
 }
+
+pub(super) const ENTRIES: &[Entry] = &[
+    s("tideq", |_, x| Ok(Datum::Bool(are_equal(&x[0], &x[1])?))),
+    s("tidne", |_, x| Ok(Datum::Bool(!are_equal(&x[0], &x[1])?))),
+    s("tidlt", |_, x| Ok(Datum::Bool(tid_order(&x[0], &x[1])?.is_lt()))),
+    s("tidle", |_, x| Ok(Datum::Bool(tid_order(&x[0], &x[1])?.is_le()))),
+    s("tidgt", |_, x| Ok(Datum::Bool(tid_order(&x[0], &x[1])?.is_gt()))),
+    s("tidge", |_, x| Ok(Datum::Bool(tid_order(&x[0], &x[1])?.is_ge()))),
+    s("bttidcmp", |_, x| Ok(three_way(tid_order(&x[0], &x[1])?))),
+];
 
 fn no_blocks() -> SqlError {
     SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, "comparing ctid with a block number and an offset is not supported")

@@ -27,6 +27,7 @@ pub(super) fn session() -> SessionView {
         backend_pid: 1,
         settings: BTreeMap::new(),
         seeded: Default::default(),
+        ctid_handles: Default::default(),
         client: String::new(),
     }
 }

@@ -242,6 +242,7 @@ fn topics() -> Vec<&'static [args::Entry]> {
         network::HARDWARE,
         money::COMPARISON,
         money::ENTRIES,
+        ctid::ENTRIES,
         money::LOG,
         money::BOUNDS,
         money::RUNNING,

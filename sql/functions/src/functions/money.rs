@@ -2,7 +2,6 @@
 
 use super::args::{Entry, err, f8, i8, mismatch, numeric, s, txt};
 use super::compare::{six, three_way};
-use super::ctid::tid_order;
 use super::order::order;
 use super::sets::set;
 use crate::error::{Result, SqlError, SqlState};
@@ -52,7 +51,6 @@ pub(super) const COMPARISON: &[Entry] = six! {
     "cash_eq" "cash_ne" "cash_lt" "cash_le" "cash_gt" "cash_ge": |x| cents(&x[0])?.cmp(&cents(&x[1])?);
     "pg_lsn_eq" "pg_lsn_ne" "pg_lsn_lt" "pg_lsn_le" "pg_lsn_gt" "pg_lsn_ge": |x| order(&x[0], &x[1])?;
     "xid8eq" "xid8ne" "xid8lt" "xid8le" "xid8gt" "xid8ge": |x| order(&x[0], &x[1])?;
-    "tideq" "tidne" "tidlt" "tidle" "tidgt" "tidge": |x| tid_order(&x[0], &x[1])?;
 };
 
 fn larger(x: &[Datum]) -> Result<Datum> {
@@ -165,7 +163,6 @@ pub(super) const LOG: &[Entry] = &[
     s("xid8_larger", |_, x| larger(x)),
     s("xid8_smaller", |_, x| smaller(x)),
     s("xid8toxid", |_, x| Ok(Datum::Oid(transaction(&x[0])? as u32))),
-    s("bttidcmp", |_, x| Ok(three_way(tid_order(&x[0], &x[1])?))),
     s("tidlarger", |_, x| larger(x)),
     s("tidsmaller", |_, x| smaller(x)),
     s("cideq", |_, x| Ok(Datum::Bool(x[0] == x[1]))),

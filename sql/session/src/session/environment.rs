@@ -197,6 +197,7 @@ impl Environment {
         *self.names.lock() = None;
         let mut view = view(&self.settings, &self.database, self.pid);
         (view.client, view.seeded) = (self.view.client.clone(), self.view.seeded.clone());
+        view.ctid_handles = self.view.ctid_handles.clone();
         view.settings = match Arc::get_mut(&mut self.view) {
             Some(last) => std::mem::take(&mut last.settings),
             None => self.view.settings.clone(),
@@ -307,6 +308,7 @@ pub(super) fn view(settings: &Settings, database: &str, pid: i32) -> SessionView
         backend_pid: pid,
         settings: BTreeMap::new(),
         seeded: Default::default(),
+        ctid_handles: Default::default(),
         client: String::new(),
     }
 }

@@ -441,7 +441,8 @@ impl Session {
             let Some(bytes) = value else { return Ok(Datum::Null) };
             match format(n) {
                 0 => crate::types::parse_text(*ty, NO_TYPMOD, &encoding.decode(bytes)?, io),
-                1 => crate::types::parse_binary(*ty, NO_TYPMOD, &encoding.decode_binary(*ty, bytes)?),
+                1 => crate::types::parse_binary(*ty, NO_TYPMOD, &encoding.decode_binary(*ty, bytes)?)
+                    .and_then(|value| crate::types::ctid_handles::of_binary_input(value, &self.env.view)),
                 other => Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, format!("unsupported format code: {other}"))),
             }
         };

@@ -192,7 +192,14 @@ impl SessionFunctions {
         let changed = super::environment::view(&after, &view.database, self.pid);
         let moves_path = self.pending.contains_key("search_path");
         let search_path = if moves_path { changed.search_path } else { view.search_path.clone() };
-        Some(Arc::new(SessionView { settings: shown, search_path, seeded: view.seeded.clone(), client: view.client.clone(), ..changed }))
+        Some(Arc::new(SessionView {
+            settings: shown,
+            search_path,
+            seeded: view.seeded.clone(),
+            ctid_handles: view.ctid_handles.clone(),
+            client: view.client.clone(),
+            ..changed
+        }))
     }
 
     /// `pg_cancel_backend` and `pg_terminate_backend`: whether there was somebody to tell.

@@ -238,6 +238,12 @@ pub const SETTINGS: &[Setting] = &[
         "Runs parts of large queries at the nodes that lead their rows. With on, also where the estimates speak against it.",
     ),
     s(
+        crate::types::ctid_handles::SETTING,
+        "off",
+        Kind::Bool,
+        "Shows each ctid as a block and an offset that name its row until the transaction ends. For postgres_fdw and DuckDB, when they write.",
+    ),
+    s(
         crate::catalog::locality::parameters::DUMP_SETTING,
         "off",
         Kind::Bool,

@@ -569,6 +569,7 @@ impl Session {
         self.leave_former_database();
         self.env.functions.notifications.end_transaction();
         self.env.functions.exported.clear();
+        self.env.view.ctid_handles.clear();
         self.env.functions.changes_schedules = false;
         let begin = self.settings_at_begin.take();
         if !committed {

@@ -30,6 +30,7 @@ fn neutral_session() -> SessionView {
         backend_pid: 0,
         settings: BTreeMap::new(),
         seeded: Default::default(),
+        ctid_handles: Default::default(),
         client: String::new(),
     }
 }

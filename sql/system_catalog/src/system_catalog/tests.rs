@@ -50,6 +50,7 @@ fn session() -> SessionView {
         backend_pid: 7,
         settings: [("timezone".to_owned(), "Europe/Berlin".to_owned())].into(),
         seeded: Default::default(),
+        ctid_handles: Default::default(),
         client: String::new(),
     }
 }

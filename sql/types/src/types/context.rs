@@ -49,6 +49,9 @@ pub struct SessionView {
     /// What `random()` goes on from. It stays where the session is.
     #[serde(skip)]
     pub seeded: Seeded,
+    /// The `ctid` handles of the session's transaction.
+    #[serde(skip)]
+    pub ctid_handles: super::ctid_handles::CtidHandles,
     /// The client's address and port.
     #[serde(skip)]
     pub client: String,

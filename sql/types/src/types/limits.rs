@@ -126,7 +126,9 @@ pub fn reserve_binary_form(value: &Datum) -> Result<Claim> {
     match value {
         Datum::Jsonb(_) => reserve_text_form(value),
         // Clients expect the six bytes of a block and an offset.
-        _ if has_row_key(value) => Err(SqlError::unsupported("ctid in binary format").hint("Select ctid::text instead.")),
+        _ if has_row_key(value) => {
+            Err(SqlError::unsupported("ctid in binary format").hint("Select ctid::text instead, or set ctid_handles to on."))
+        }
         _ => reserve_string(value.size().min(VALUE_BYTES_MAX)),
     }
 }

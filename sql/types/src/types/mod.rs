@@ -12,6 +12,7 @@ mod cast_table;
 pub mod casts;
 pub mod codec;
 pub mod context;
+pub mod ctid_handles;
 pub mod data_type;
 pub mod datetime;
 mod datum;

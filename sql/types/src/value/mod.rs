@@ -155,6 +155,7 @@ pub fn neutral_session() -> &'static SessionView {
         backend_pid: 0,
         settings: Default::default(),
         seeded: Default::default(),
+        ctid_handles: Default::default(),
         client: String::new(),
     });
     &SESSION

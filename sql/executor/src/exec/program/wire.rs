@@ -222,7 +222,8 @@ fn convert(expr: &Expr, cx: &mut EvalCx<'_>, needs: &mut Needs) -> Result<Option
             WireExpr::Call(WireFunction::of(function.0), args, *ty)
         }
         Expr::Cast { input, from, to, typmod, explicit } => {
-            if is_catalog_type(*from) || is_catalog_type(*to) {
+            // Only the session knows its `ctid` handles.
+            if [*from, *to].into_iter().any(|ty| is_catalog_type(ty) || ty.element().unwrap_or(ty) == DataType::TID) {
                 return Ok(None);
             }
             let session = std::mem::replace(&mut needs.session, true);

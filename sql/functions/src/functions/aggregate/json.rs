@@ -27,6 +27,7 @@ static ISO_UTC: LazyLock<SessionView> = LazyLock::new(|| SessionView {
     backend_pid: 0,
     settings: std::collections::BTreeMap::new(),
     seeded: Default::default(),
+    ctid_handles: Default::default(),
     client: String::new(),
 });
 

@@ -7,16 +7,18 @@
 //!   ctid IN (SELECT x …)     id IN (SELECT ctid_key(x) …)
 //! ```
 //! The checksum of the row counts as the key's last column. A value that is no key of the table gives NULL instead of false, so only conjuncts are rewritten.
+//!
+//! A comparison with a block number passes all rows or none, so it is decided without reading them.
 
 use sqlparser::tokenizer::Span;
 
 use super::Binder;
 use super::expr::call_expr;
-use crate::functions::ctid::{CTID, KEY_COLUMN};
+use crate::functions::ctid::{CTID, IS_POSITION, KEY_COLUMN};
 use crate::plan::expr::{Expr, FunctionRef, SubqueryKind};
 use crate::plan::logical::*;
 use crate::plan::system_column::ROW_CHECKSUM;
-use crate::types::{DataType, Datum, NO_TYPMOD};
+use crate::types::{DataType, Datum, NO_TYPMOD, Other};
 
 /// The key columns of a `ctid`.
 fn key_of(expr: &Expr) -> Option<&[Expr]> {
@@ -35,6 +37,23 @@ fn key_column(ctid: &Expr, key: &[Expr], at: usize, ty: DataType) -> Expr {
     let position = Expr::Const { value: Datum::Int4(at as i32), ty: DataType::INT4 };
     let types = key.iter().map(|column| Binder::null(column.ty().stored()));
     call_expr(&KEY_COLUMN, [ctid.clone(), position].into_iter().chain(types).collect(), ty)
+}
+
+/// `ctid < bound` and the like, with a condition in front that needs no row if the bound is a block number.
+fn with_block_test(function: FunctionRef, args: &[Expr]) -> Option<Expr> {
+    let (side, key) = args.iter().enumerate().find_map(|(side, arg)| Some((side, key_of(arg)?)))?;
+    let bound = args.get(1 - side)?;
+    if volatile(bound) || any(bound, &|part| matches!(part, Expr::Column { .. } | Expr::Subquery { .. })) {
+        return None;
+    }
+    let compare = |args: Vec<Expr>| Expr::Call { function, args, ty: DataType::BOOL };
+    let mut of_any_row = args.to_vec();
+    of_any_row[side] = Expr::Const { value: Other::RowKey([0].into()).into(), ty: DataType::TID };
+    let is_position = call_expr(&IS_POSITION, vec![bound.clone()], DataType::BOOL);
+    // An outer join may have found no row.
+    let is_row = Expr::IsNull { input: Box::new(key.first()?.clone()), negated: true };
+    let passes_any = Expr::Or(vec![Expr::Not(Box::new(is_position.clone())), compare(of_any_row)]);
+    Some(Expr::And(vec![passes_any, is_row, Expr::Or(vec![is_position, compare(args.to_vec())])]))
 }
 
 /// An equality with its operands coerced.
@@ -59,6 +78,9 @@ impl Binder<'_> {
         let rewritten = match &condition {
             Expr::Call { function, args, .. } if is_equality(function) => {
                 self.key_equals(&args[0], &args[1]).or_else(|| self.key_equals(&args[1], &args[0]))
+            }
+            Expr::Call { function, args, .. } if matches!(function.0.name, "tidlt" | "tidle" | "tidgt" | "tidge") => {
+                with_block_test(*function, args)
             }
             Expr::AnyAll { left, array, function, all: false } if is_equality(function) => self.key_in_array(&condition, left, array),
             Expr::Subquery { plan, kind: SubqueryKind::AnyAll { left, function, all: false }, .. } if is_equality(function) => {

@@ -563,6 +563,7 @@ mod tests {
             backend_pid: 1,
             settings: Default::default(),
             seeded: Default::default(),
+            ctid_handles: Default::default(),
             client: String::new(),
         };
         let system = crate::plan::no_system_tables;

@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use crate::encoding::Encoding;
 use crate::error::{Result, SqlError, SqlState};
-use crate::types::{DataType, Datum, limits, write_binary};
+use crate::types::{DataType, Datum, Io, ctid_handles, limits, write_binary};
 
 /// Signature, no flags, no header extension.
 pub(crate) const HEADER: &[u8; 19] = b"PGCOPY\n\xff\r\n\0\0\0\0\0\0\0\0\0";
@@ -20,14 +20,20 @@ const ROW_BYTES_MAX: usize = 256 << 20;
 const ALLOCATION_BYTES: usize = 0x3fff_ffff;
 
 /// Appends one row, its text in the client's `encoding`.
-pub(crate) fn write_row(row: &[Datum], types: impl Iterator<Item = DataType>, encoding: Encoding, out: &mut Vec<u8>) -> Result<()> {
+pub(crate) fn write_row(
+    row: &[Datum],
+    types: impl Iterator<Item = DataType>,
+    io: &Io<'_>,
+    encoding: Encoding,
+    out: &mut Vec<u8>,
+) -> Result<()> {
     out.extend_from_slice(&(row.len() as i16).to_be_bytes());
     for (value, ty) in row.iter().zip(types) {
         if matches!(value, Datum::Null) {
             out.extend_from_slice(&(-1_i32).to_be_bytes());
             continue;
         }
-        let at = out.len();
+        let (at, value) = (out.len(), &*ctid_handles::for_binary_output(value, io));
         limits::check_length(at)?;
         let _claim = limits::reserve_binary_form(value)?;
         out.extend_from_slice(&[0; 4]);
@@ -262,7 +268,7 @@ mod tests {
             let mut out = HEADER.to_vec();
             for row in &rows {
                 let row: Vec<Datum> = row.iter().map(|v| v.map_or(Datum::Null, Datum::Int4)).collect();
-                write_row(&row, std::iter::repeat(DataType::INT4), Encoding::UTF8, &mut out).unwrap();
+                write_row(&row, std::iter::repeat(DataType::INT4), &crate::value::neutral_session().into(), Encoding::UTF8, &mut out).unwrap();
             }
             out.extend_from_slice(&TRAILER);
             let expected: Vec<Record> =

@@ -105,7 +105,7 @@ impl Session {
             if is_binary {
                 let _waiting = self.env.functions.statistics.monitor().waits_for(WaitEvent::ClientWrite);
                 for row in batch.rows() {
-                    binary::write_row(row, fields.iter().map(|field| field.ty), encoding, &mut out)?;
+                    binary::write_row(row, fields.iter().map(|field| field.ty), &(&*self.env.view).into(), encoding, &mut out)?;
                     bytes += out.len();
                     sink.copy_data(Bytes::copy_from_slice(&out)).await?;
                     out.clear();

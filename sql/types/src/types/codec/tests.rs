@@ -23,6 +23,7 @@ fn session() -> SessionView {
         backend_pid: 1,
         settings: Default::default(),
         seeded: Default::default(),
+        ctid_handles: Default::default(),
         client: String::new(),
     }
 }

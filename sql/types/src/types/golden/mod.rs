@@ -27,6 +27,7 @@ fn session(settings: &str) -> SessionView {
         backend_pid: 1,
         settings: Default::default(),
         seeded: Default::default(),
+        ctid_handles: Default::default(),
         client: String::new(),
     };
     for (name, value) in settings.split(';').filter_map(|p| p.split_once('=')) {

@@ -206,7 +206,10 @@ impl Other {
             Other::Lsn(v) => out.push_str(&format!("{:X}/{:X}", v >> 32, *v as u32)),
             Other::Xid8(v) => out.push_str(&v.to_string()),
             Other::Tid(block, place) => out.push_str(&format!("({block},{place})")),
-            Other::RowKey(key) => write_row_key(key, out),
+            Other::RowKey(key) => match super::ctid_handles::handle_of(key, io) {
+                Some(handle) => handle.write_text(ty, io, out),
+                None => write_row_key(key, out),
+            },
             Other::Snapshot(v) => v.write(out),
             Other::JsonPath(v) => v.write(out),
             Other::TsVector(v) => v.write(out),
@@ -441,7 +444,7 @@ pub fn is_shape(ty: DataType) -> bool {
 }
 
 /// Reads the text form of a value (`typinput`); its modifier is applied by [`apply_typmod`].
-pub fn parse_text(ty: DataType, typmod: i32, text: &str, _io: &Io<'_>) -> Option<Result<Datum>> {
+pub fn parse_text(ty: DataType, typmod: i32, text: &str, io: &Io<'_>) -> Option<Result<Datum>> {
     let value = match ty {
         DataType::BIT | DataType::VARBIT => Bits::parse_within(text, typmod, ty == DataType::VARBIT).map(Other::Bits),
         DataType::INET => Inet::parse(text, Kind::Inet).map(Other::Inet),
@@ -451,7 +454,7 @@ pub fn parse_text(ty: DataType, typmod: i32, text: &str, _io: &Io<'_>) -> Option
         DataType::MONEY => money::parse(text).map(Other::Money),
         DataType::PG_LSN => parse_lsn(text).map(Other::Lsn),
         DataType::XID8 => parse_counter(ty, text).map(Other::Xid8),
-        DataType::TID => parse_tid(text),
+        DataType::TID => parse_tid(text).and_then(|tid| super::ctid_handles::resolve(tid, io.session)),
         DataType::PG_SNAPSHOT | DataType::TXID_SNAPSHOT => Snapshot::parse(text, ty.typname()).map(Other::Snapshot),
         DataType::JSONPATH => JsonPath::parse(text).map(Other::JsonPath),
         DataType::TSVECTOR => TsVector::parse(text).map(Other::TsVector),
