@@ -447,8 +447,20 @@ def find(exp, pos, u):
     return None
 
 
+def break_after_echo(units: list[dict], exp: list[str]) -> list[str]:
+    """Starts a new line where the echo of a unit follows the output of `\\echo -n` on the same line."""
+    exp, pos = list(exp), 0
+    for u, following in zip(units, units[1:], strict=False):
+        if u["echo"] and following["echo"] and re.match(r"\\(echo|qecho|warn) -n ", u["echo"][-1]):
+            pos, echo = exp.index(u["echo"][-1], pos) + 1, following["echo"][0]
+            if exp[pos].endswith(echo):
+                exp[pos : pos + 1] = [exp[pos].removesuffix(echo), echo]
+    return exp
+
+
 def blocks(units, exp):
     """the expected block of every unit (echo and answer), or None"""
+    exp = break_after_echo(units, exp)
     at, pos = [], 0
     for u in units:
         p = find(exp, pos, u)
@@ -506,14 +518,15 @@ class Psql:
                 return out, "timeout", ""
             if line is None:
                 return out, "eof", ""
-            if line.endswith(mark) is False and mark in line and not line.startswith("\\echo"):
-                k = line.index(mark)
-                if k:
-                    out.append(line[:k])
-                if out and out[-1].startswith("\\echo " + mark):
-                    out.pop()
-                return out, "ok", line[k + len(mark) :].strip()
-            out.append(line)
+            # The output of `\echo -n` has no newline, so the mark or its echo may start in the middle of a line.
+            before, found, sqlstate = line.partition(mark)
+            if found and before.endswith("\\echo "):
+                out += [before.removesuffix("\\echo ")] if before != "\\echo " else []
+            elif found:
+                # The SQLSTATE is empty after an error that psql raised itself.
+                return out + ([before] if before else []), "ok", sqlstate.strip()
+            else:
+                out.append(line)
             if time.time() > end:
                 return out, "timeout", ""
 
