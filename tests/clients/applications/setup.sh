@@ -5,7 +5,7 @@
 set -euo pipefail
 shopt -s inherit_errexit
 if [ -z "${WORK:-}" ] || [ "$(ip -oneline link show up | wc -l)" != 0 ]; then
-  echo "start this script with tests/applications/run" >&2
+  echo "start this script with tests/clients/applications/run" >&2
   exit 2
 fi
 
@@ -60,7 +60,7 @@ stop_all() {
 }
 
 # Runs a Python workload of the application's directory. It reports through the steps of the client tests.
-workload() { PYTHONPATH=$SOURCE/../../clients python3 -B "$SOURCE/$1" "${@:2}"; }
+workload() { PYTHONPATH=$SOURCE/../.. python3 -B "$SOURCE/$1" "${@:2}"; }
 
 start_postgres() {
   local bin=/usr/lib/postgresql/15/bin as_postgres=(setpriv --reuid postgres --regid postgres --clear-groups)
