@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
 """PostgreSQL's own regression files, scored statement by statement instead of file by file.
 
-usage: pgregress.py URL [--tests a,b,c] [--skip a,b] [--out DIR] [--stmt-timeout 20] [--file-limit 300]
-       pgregress.py URL --record     # URL is PostgreSQL 15: (re)write the baseline beside this script; twice marks unstable ones
+usage: pgregress.py URL [--release 15|18] [--tests a,b,c] [--skip a,b] [--out DIR] [--stmt-timeout 20] [--file-limit 300]
+       pgregress.py URL --record     # URL is PostgreSQL: (re)write the baseline beside this script; twice marks unstable ones
   URL: postgresql://USER@HOST:PORT/DB, a superuser; the script drops and creates databases `regression` and `pgr_base`.
+  --release: the files of 15.20 (the default) or of 18.6. psql of that major release must be first on PATH. Meridian's databases get
+  that `postgresql_version`.
   --git DIR --commit C: where the test files are read from: the git directory of a clone of PostgreSQL's repository (commit: the
-  tag of 15.20, whose files the baseline is of); --src DIR: an unpacked src/test/regress instead. None of its files is copied into this tree.
+  release's tag, whose files the baseline is of); --src DIR: an unpacked src/test/regress instead. None of its files is copied into this tree.
 
 Each file runs in a fresh database (template pgr_base, made by test_setup.sql, else by running test_setup again; then the
 files it depends on) through one `psql -a -q`, fed unit by unit (a unit: the lines up to the end of a statement, COPY data
@@ -13,8 +15,8 @@ included), each followed by an \\echo mark; so a lost connection or a hang costs
 Classes: exact; close (error as expected in other words; or only NOTICE/DETAIL-like lines differ; or the same rows in another
 order without ORDER BY); plan (EXPLAIN that ran, other plan: not in the denominator); wrong; unsupp (error where success was
 expected); t/o (timeout, or not reached within the file limit) and crash (connection lost). 'state' counts errors that have
-PostgreSQL 15's SQLSTATE, of all expected errors. Excluded (column excl, list in DIR/excluded.txt): units that need
-regress.so or whose published answer PostgreSQL 15 itself does not give here (pgregress-pg15.json, hashes only), unless its
+PostgreSQL's SQLSTATE, of all expected errors. Excluded (column excl, list in DIR/excluded.txt): units that need
+regress.so or whose published answer PostgreSQL itself does not give here (pgregress-pgRELEASE.json, hashes only), unless its
 own answer is stable: then that answer's hash is accepted too. Setup units (comments, \\set) that print nothing are not counted.
 """
 
@@ -32,21 +34,25 @@ import time
 from urllib.parse import unquote, urlsplit
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-BASE = os.path.join(HERE, "pgregress-pg15.json")
+TAGS = {"15": "REL_15_20", "18": "REL_18_6"}
+# As pg_regress of each release sets it.
+TIME_ZONES = {"15": "PST8PDT", "18": "America/Los_Angeles"}
 ap = argparse.ArgumentParser(usage=__doc__)
 ap.add_argument("url")
+ap.add_argument("--release", choices=TAGS, default="15")
 ap.add_argument("--tests", default="")
 ap.add_argument("--skip", default="")
 ap.add_argument("--out", default="/tmp/pgregress-out")
 ap.add_argument("--record", action="store_true")
 ap.add_argument("--git", default="")
-ap.add_argument("--commit", default="REL_15_20")
+ap.add_argument("--commit", default="")
 ap.add_argument("--src", default="")
 ap.add_argument("--stmt-timeout", type=float, default=20)
 ap.add_argument("--file-limit", type=float, default=300)
 ap.add_argument("--no-template", action="store_true")
 A = ap.parse_args()
 U = urlsplit(A.url)
+BASE = os.path.join(HERE, f"pgregress-pg{A.release}.json")
 
 # files whose objects another file needs (parallel_schedule's comments, and what PostgreSQL 15 showed)
 DEPS = {
@@ -134,7 +140,7 @@ def sh(*cmd, **k):
 def source():
     if A.src:
         return A.src
-    commit = sh("git", "--git-dir=" + A.git, "rev-parse", A.commit).stdout.strip()
+    commit = sh("git", "--git-dir=" + A.git, "rev-parse", A.commit or TAGS[A.release]).stdout.strip()
     d = "/tmp/pgregress-src-" + commit[:10]
     if not os.path.exists(d + "/done"):
         os.makedirs(d, exist_ok=True)
@@ -146,7 +152,8 @@ def source():
 
 
 SRC = source()
-BUILD = "/tmp/pgregress-build"
+# One for each server, since a server cannot replace the files that another user's has written.
+BUILD = f"/tmp/pgregress-build-{U.port or 5432}"
 os.makedirs(BUILD + "/results", exist_ok=True)
 os.makedirs(BUILD + "/testtablespace", exist_ok=True)
 for p in ("", "/results", "/testtablespace"):
@@ -160,7 +167,7 @@ def env(db):
         PGPORT=str(U.port or 5432),
         PGUSER=unquote(U.username or "postgres"),
         PGDATABASE=db,
-        PGTZ="PST8PDT",
+        PGTZ=TIME_ZONES[A.release],
         PGDATESTYLE="Postgres, MDY",
         PGOPTIONS=f"-c intervalstyle=postgres_verbose -c statement_timeout={int(A.stmt_timeout * 1000)}",
         PG_ABS_SRCDIR=SRC,
@@ -405,7 +412,9 @@ def split(src, exp):
         p = find(exp, pos, u)
         if p is not None:
             pos = p + len(echo)
-        copies = sum(len(re.findall(r"\bcopy\b[^;]*?\bfrom\s+stdin\b", b)) for b in L.stmts) + sum(
+        # The files of 15 keep the positions that their baseline and causes have: there, the data of FROM STDOUT is the next unit.
+        source = "stdin" if A.release == "15" else "std(?:in|out)"
+        copies = sum(len(re.findall(rf"\bcopy\b[^;]*?\bfrom\s+{source}\b", b)) for b in L.stmts) + sum(
             bool(re.match(r"\s*\\copy\b.*\bfrom\s+(stdin|pstdin)\b", x, re.I)) for x in u["lines"]
         )
         u["copy"] = False
@@ -600,23 +609,19 @@ def runfile(db, units, limit, setup=False):
 
 
 # ---------------------------------------------------------------- databases
-def cleanup():
-    psql(ADMIN, "DROP DATABASE IF EXISTS regression WITH (FORCE)")[0] and psql(ADMIN, "DROP DATABASE IF EXISTS regression")
-    rc, o = psql(ADMIN, "SELECT datname FROM pg_database WHERE datname LIKE 'regress%'")
-    if rc == 0:
-        for d in o.split():
-            psql(ADMIN, f'DROP DATABASE IF EXISTS "{d}"')
-    rc, o = psql(ADMIN, "SELECT rolname FROM pg_roles WHERE rolname LIKE 'regress%'")
-    if rc == 0:
-        for r in o.split("\n"):
-            if r:
-                psql(ADMIN, f'DROP OWNED BY "{r}"')
-                psql(ADMIN, f'DROP ROLE IF EXISTS "{r}"')
-    rc, o = psql(ADMIN, "SELECT spcname FROM pg_tablespace WHERE spcname LIKE 'regress%'")
-    if rc == 0:
-        for r in o.split():
-            psql(ADMIN, f'DROP TABLESPACE IF EXISTS "{r}"')
-    psql(ADMIN, "SELECT pg_replication_origin_drop(roname) FROM pg_replication_origin WHERE roname LIKE 'regress%'")
+CLEANUP = r"""
+\set ON_ERROR_STOP off
+DROP DATABASE IF EXISTS regression WITH (FORCE);
+SELECT format('DROP DATABASE %I', datname) FROM pg_database WHERE datname LIKE 'regress%' \gexec
+SELECT format('DROP OWNED BY %I', rolname) FROM pg_roles WHERE rolname LIKE 'regress%' \gexec
+SELECT format('DROP ROLE %I', rolname) FROM pg_roles WHERE rolname LIKE 'regress%' \gexec
+SELECT format('DROP TABLESPACE %I', spcname) FROM pg_tablespace WHERE spcname LIKE 'regress%' \gexec
+SELECT pg_replication_origin_drop(roname) FROM pg_replication_origin WHERE roname LIKE 'regress%';
+"""
+
+
+def cleanup() -> None:
+    psql(ADMIN, CLEANUP)
 
 
 def createdb(name, template=""):
@@ -630,16 +635,17 @@ def createdb(name, template=""):
     return True
 
 
-def settings(name):
-    for s in (
+def settings(name: str) -> None:
+    values = (
         "lc_messages TO 'C'",
         "lc_monetary TO 'C'",
         "lc_numeric TO 'C'",
         "lc_time TO 'C'",
         "bytea_output TO 'hex'",
         "timezone_abbreviations TO 'Default'",
-    ):
-        psql(ADMIN, f"ALTER DATABASE {name} SET {s}")
+        f"postgresql_version TO {A.release}",  # PostgreSQL refuses it
+    )
+    psql(ADMIN, "\\set ON_ERROR_STOP off\n" + "".join(f"ALTER DATABASE {name} SET {value};\n" for value in values))
 
 
 CACHE = {}
@@ -671,12 +677,13 @@ def fresh(t):
             return False
         settings("regression")
         return True
-    if not (TEMPLATE and createdb("regression", "pgr_base") and psql("regression", "SELECT count(*) FROM tenk1")[1] == "10000"):
-        psql(ADMIN, "DROP DATABASE IF EXISTS regression")
-        if not createdb("regression"):
-            return False
-        runfile("regression", load("test_setup")[0], A.file_limit, setup=True)
+    if not createdb("regression", "pgr_base" if TEMPLATE else ""):
+        return False
     settings("regression")
+    if not TEMPLATE:
+        runfile("regression", load("test_setup")[0], A.file_limit, setup=True)
+    elif A.release == "18":  # test_setup creates it, and a template does not hold it
+        psql(ADMIN, "SET allow_in_place_tablespaces = true; CREATE TABLESPACE regress_tblspace LOCATION ''")
     for d in DEPS.get(t, "").split():
         runfile("regression", load(d)[0], A.file_limit, setup=True)
     return True
@@ -753,9 +760,11 @@ def judge(u, exps, got, st):
 
 def main():
     global TEMPLATE
+    if f"(PostgreSQL) {A.release}." not in sh("psql", "--version").stdout:
+        sys.exit(f"psql {A.release} must be first on PATH")
     base = json.load(open(BASE)) if os.path.exists(BASE) else {}
     if not base and not A.record:
-        print("no baseline: answers that PostgreSQL 15 itself does not give are counted", file=sys.stderr)
+        print("no baseline: answers that PostgreSQL itself does not give are counted", file=sys.stderr)
     sched = [t for line in rd(SRC + "/parallel_schedule") if line.startswith("test:") for t in line[5:].split()]
     sched = [t for t in sched if os.path.exists(f"{SRC}/sql/{t}.sql")]
     want = [t for t in A.tests.split(",") if t] or sched
@@ -766,7 +775,7 @@ def main():
     if not A.no_template and createdb("pgr_base"):
         settings("pgr_base")
         runfile("pgr_base", load("test_setup")[0], A.file_limit, setup=True)
-        TEMPLATE = True
+        TEMPLATE = createdb("regression", "pgr_base")  # Meridian has no templates
     cols = ["exact", "close", "plan", "wrong", "unsupp", "timeout", "crash"]
     tot = dict.fromkeys(cols + ["n", "excl", "err", "state", "sec"], 0)
     table, excl, new = {}, [], {}
@@ -810,7 +819,7 @@ def main():
             o = nb.get(key) if A.record else b.get(key)
             if (o and o[0] in ("x", "u")) or lib or (cls == "noexp" and not o):
                 r["excl"] += 1
-                why = "regress.so" if lib else "unstable on 15" if o and o[0] == "u" else "not PostgreSQL 15's answer"
+                why = "regress.so" if lib else "unstable on PostgreSQL" if o and o[0] == "u" else "not PostgreSQL's answer"
                 excl.append(f"{t}\t{k}\t{why}\t{(u['stmts'] or u['lines'])[0][:100]}")
                 continue
             if o and o[0] == "o":
