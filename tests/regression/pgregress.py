@@ -620,8 +620,17 @@ SELECT pg_replication_origin_drop(roname) FROM pg_replication_origin WHERE ronam
 """
 
 
+# Without a slot, a subscription is dropped without connecting to its publisher.
+DROP_SUBSCRIPTIONS = r"""
+SELECT format('ALTER SUBSCRIPTION %I DISABLE', subname), format('ALTER SUBSCRIPTION %I SET (slot_name = NONE)', subname),
+    format('DROP SUBSCRIPTION %I', subname) FROM pg_subscription WHERE subname LIKE 'regress%' \gexec
+"""
+
+
 def cleanup() -> None:
-    psql(ADMIN, CLEANUP)
+    if "subscription" in psql(ADMIN, CLEANUP)[1]:  # one that a file left behind keeps its database from being dropped
+        psql("regression", DROP_SUBSCRIPTIONS)
+        psql(ADMIN, CLEANUP)
 
 
 def createdb(name, template=""):
@@ -786,10 +795,9 @@ def main():
         t0 = time.time()
         units, exps = load(t)
         r = dict.fromkeys(cols + ["n", "excl", "err", "state", "sec"], 0)
-        if fresh(t):
-            res = runfile("regression", units, A.file_limit)
-        else:
-            res = [([], "crash", "")] * len(units)
+        if not fresh(t):
+            sys.exit(f"cannot create the database for {t}: {psql(ADMIN, 'CREATE DATABASE regression')[1]}")
+        res = runfile("regression", units, A.file_limit)
         b, nb = base.get(t, {}), {}
         diff = open(f"{A.out}/{t}.diff", "w", errors="surrogateescape")
         act = open(f"{A.out}/{t}.out", "w", errors="surrogateescape")
