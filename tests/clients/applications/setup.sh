@@ -2,7 +2,7 @@
 # Every application's script sources this file first, inside the namespaces that `run` makes. It starts the database server, creates the
 # role `app` (no superuser) and its database `app`, and points the PG* variables at them. The first command that fails ends the script.
 # From `run`: APP (the installed application), SOURCE (the script's directory), WORK (a scratch directory), and its options as SERVER,
-# NODES, READ_COMMITTED, KEEP and BASE_PORT.
+# NODES, ISOLATION, KEEP and BASE_PORT.
 set -euo pipefail
 shopt -s inherit_errexit
 if [ -z "${WORK:-}" ] || [ "$(ip -oneline link show up | wc -l)" != 0 ]; then
@@ -155,4 +155,4 @@ export PORT_A=$((BASE_PORT + 5)) PORT_B=$((BASE_PORT + 6)) PORT_C=$((BASE_PORT +
 step "start the database server"
 if [ "$SERVER" = postgres ]; then start_postgres; else start_meridian; fi
 psql -Xq -U root -d defaultdb -v ON_ERROR_STOP=1 -c 'CREATE ROLE app LOGIN CREATEDB' -c 'CREATE DATABASE app OWNER app'
-[ -z "$READ_COMMITTED" ] || psql -Xq -U root -d defaultdb -c "ALTER ROLE app SET default_transaction_isolation = 'read committed'"
+[ -z "$ISOLATION" ] || psql -Xq -U root -d defaultdb -c "ALTER ROLE app SET default_transaction_isolation = '$ISOLATION'"
