@@ -1,0 +1,22 @@
+const shop = name => ({ schema: 'shop', name })
+
+exports.up = pgm => {
+  pgm.renameColumn(shop('users'), 'name', 'full_name')
+  pgm.addColumns(shop('users'), { score: { type: 'int', notNull: true, default: 0 } })
+  pgm.addConstraint(shop('users'), 'score_range', { check: 'score >= 0' })
+  pgm.renameConstraint(shop('users'), 'score_range', 'score_positive')
+  pgm.renameTrigger(shop('users'), 'trim_name', 'tidy_name')
+  pgm.renameTable('posts', 'articles')
+  pgm.addColumns(shop('articles'), { words: { type: 'tsvector', expressionGenerated: "to_tsvector('english', body)" } })
+  pgm.renameTypeValue(shop('state'), 'public', 'published')
+  pgm.addTypeAttribute(shop('address'), 'city', 'text')
+  pgm.renameTypeAttribute(shop('address'), 'zip', 'postcode')
+  pgm.renameDomain('mail', 'email')
+  pgm.renameSequence('tickets', 'numbers')
+  pgm.createView(shop('drafts'), { checkOption: 'LOCAL' }, "SELECT id, state FROM shop.articles WHERE state = 'draft'")
+  pgm.createMaterializedView(shop('totals'), { columns: ['articles'], storageParameters: { fillfactor: 70 } }, 'SELECT count(*) FROM shop.articles')
+  pgm.createPolicy(shop('users'), 'own_row', { command: 'SELECT', using: 'full_name = current_user' })
+  pgm.grantOnTables({ tables: shop('drafts'), privileges: 'SELECT', roles: 'PUBLIC' })
+  pgm.createFunction(shop('alike'), ['text', 'text'], { returns: 'boolean', language: 'sql' }, 'SELECT lower($1) = lower($2)')
+  pgm.createOperator(shop('~='), { left: 'text', right: 'text', procedure: shop('alike') })
+}
