@@ -23,6 +23,8 @@ WHERE connamespace = 11 AND contype = 'p' GROUP BY 1 ORDER BY 1;
 \o sql/session/src/session/settings/pg_settings.txt
 SELECT name, category, context, vartype, unit FROM pg_settings ORDER BY name COLLATE "C";
 
+\o $out/foreign_keys.txt
+COPY (SELECT fktable::oid, fkcols, pktable::oid, pkcols, is_array, is_opt FROM pg_get_catalog_foreign_keys()) TO STDOUT;
 \o $out/pg_proc.txt
 COPY (SELECT p.oid, proname, procost, prorows, provariadic, prosupport::oid, prokind, proleakproof, proisstrict, proretset, provolatile, proparallel,
   pronargdefaults, prorettype, proargtypes, proallargtypes, proargmodes, proargnames, CASE WHEN prolang = 12 THEN prosrc ELSE proname END,

@@ -63,6 +63,8 @@ impl Version {
     pub const INDEX_COMPANIONS: Version = Version(11);
     /// The first in which nodes measure their distances and close timestamps ahead outside the log, and databases have `local_reads`.
     pub const LOCAL_READS: Version = Version(11);
+    /// The first with comments on policies, statistics objects, collations, publications and subscriptions.
+    pub const MORE_COMMENTS: Version = Version(11);
     /// The newest that this release reads and writes.
     pub const NEWEST: Version = Version::EXACT_BULK_LOCKS;
 

@@ -70,3 +70,12 @@ rollback;
 select pg_advisory_lock(1), pg_try_advisory_lock(1), pg_advisory_unlock(1), pg_advisory_unlock(1), pg_advisory_unlock(1);
 select pg_try_advisory_lock_shared(2, -3), pg_advisory_unlock_shared(2, -3), pg_try_advisory_xact_lock(5), pg_advisory_unlock_all();
 select count(*) from pg_locks where locktype = 'advisory';
+
+-- Functions that show what a system view has.
+create table counted (a int primary key);
+analyze counted;
+select pg_stat_get_last_autovacuum_time('counted'::regclass), pg_stat_get_tuples_deleted('counted'::regclass), pg_stat_get_numscans(0);
+select pg_stat_get_db_numbackends(oid) > 0 from pg_database where datname = current_database();
+select set_config('bytea_output', 'hex', false) from pg_show_all_settings() where name = 'bytea_output';
+select age(pg_current_xact_id()::xid);
+drop table counted;

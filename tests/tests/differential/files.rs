@@ -32,11 +32,11 @@ file_tests! {
     scripts, Kind::Script.files(), |name| answers_as_postgresql_15(Kind::Script, name, &[]);
     aggregates applications atomic_bodies binder_rules bits bulk bulk_paths call_context call_counts casts_in_functions catalog changed_composites
     citext_comparison citext_search_path collated_letters collations collections composites conversions_and_collations cube current_of datetimes defaults
-    dml dml_targets domains enums errors evaluation_order event_triggers exclusion execute_arguments expression_types extension_edges
+    dml dml_targets domains dumped_definitions enums errors evaluation_order event_triggers exclusion execute_arguments expression_types extension_edges
     extensions folded_modifiers foreign_key_to_partition from_items fuzzystrmatch grammar hidden_names identity inherited_constraints
     intarray introspection inverted joins jsonpath keys_in_combination large_writes layout_orders locale_ascii locale_indexes locale_language
     locale_partitions loops ltree merge_inheritance merge_moved_rows migrations modifiers_and_order network newer_function_names
-    nondeterministic_keys notations_and_types number_limits numbers old_dumps once output_and_input_forms overridden_functions padded_attributes page_writes
+    nondeterministic_keys notations_and_types number_limits numbers object_comments old_dumps once output_and_input_forms overridden_functions padded_attributes page_writes
     parameter_places parameter_types partition_column_order partition_foreign_keys partition_keys_dropped partitions patterns plans publications
     point_statements policies policies_by_reads prepared_literals printed_definitions printed_table_functions privilege_boundaries
     properties queue ranges rare_conversions record_types regression repartitioned_joins rewritten_forms rights

@@ -244,7 +244,11 @@ impl CatalogChanges {
     /// What may have comments of its own and goes with an object, or with a change of it.
     fn parts_of(&self, kind: Kind, oid: Oid) -> Vec<Oid> {
         let mut parts = vec![oid];
+        if kind == Kind::Database {
+            parts.extend(self.snapshot.parts_of_database(oid));
+        }
         let Some(relation) = self.snapshot.relations.get(&oid).filter(|_| kind == Kind::Relation) else { return parts };
+        parts.extend(relation.policies.iter().map(|policy| policy.id).chain(relation.statistics.iter().map(|object| object.id)));
         if let Some(table) = relation.table() {
             parts.extend(table.all_indexes().map(|index| index.oid));
             parts.extend(constraints(table).map(|constraint| constraint.oid()));

@@ -526,6 +526,13 @@ fn read_fields_of_18(relation: &mut RelationDescriptor, fields: &mut Fields) -> 
 impl Descriptor {
     /// The bytes that are stored, in a cluster at version `active`: the head, then the tail.
     pub(super) fn to_stored(&self, active: Version) -> Result<Bytes> {
+        if let Descriptor::Comment(comment) = self
+            && !matches!(comment.on, Commented::Index(_) | Commented::Constraint(_) | Commented::Role)
+            && active < Version::MORE_COMMENTS
+        {
+            let message = "a comment on this kind of object needs the cluster's upgrade to be finalized";
+            return Err(SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+        }
         let mut writer = Writer::new(self, active).map_err(|e| SqlError::internal(format!("encoding for the catalog: {e}")))?;
         self.write_tail(&mut writer)?;
         Ok(writer.finish().into())

@@ -210,6 +210,26 @@ pub enum Commented {
     Constraint(Oid),
     /// A role.
     Role,
+    /// A policy of this table. This variant and those below need `Version::MORE_COMMENTS`.
+    Policy(Oid),
+    /// A statistics object of this table.
+    Statistics(Oid),
+    /// A collation of this database.
+    Collation(Oid),
+    /// A publication of this database.
+    Publication(Oid),
+    /// A subscription of this database.
+    Subscription(Oid),
+}
+
+impl Commented {
+    /// The table that has the object, if it is part of one.
+    pub fn table(self) -> Option<Oid> {
+        match self {
+            Commented::Index(table) | Commented::Constraint(table) | Commented::Policy(table) | Commented::Statistics(table) => Some(table),
+            Commented::Role | Commented::Collation(_) | Commented::Publication(_) | Commented::Subscription(_) => None,
+        }
+    }
 }
 
 /// Something in a schema: what `pg_class` has a row for.
@@ -746,6 +766,11 @@ impl CommentDescriptor {
             Commented::Index(_) => "pg_class",
             Commented::Constraint(_) => "pg_constraint",
             Commented::Role => "pg_authid",
+            Commented::Policy(_) => "pg_policy",
+            Commented::Statistics(_) => "pg_statistic_ext",
+            Commented::Collation(_) => "pg_collation",
+            Commented::Publication(_) => "pg_publication",
+            Commented::Subscription(_) => "pg_subscription",
         }
     }
 }

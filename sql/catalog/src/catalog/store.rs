@@ -498,6 +498,27 @@ impl CatalogSnapshot {
                 None => self.relations.contains_key(of),
             },
             Commented::Role => self.roles.contains_key(&comment.object),
+            Commented::Policy(of) => self.relations.get(of).is_some_and(|r| r.policies.iter().any(|own| own.id == comment.object)),
+            Commented::Statistics(of) => self.relations.get(of).is_some_and(|r| r.statistics.iter().any(|own| own.id == comment.object)),
+            Commented::Collation(of) | Commented::Publication(of) | Commented::Subscription(of) => {
+                self.parts_of_database(*of).contains(&comment.object)
+            }
+        }
+    }
+
+    /// The collations, publications and subscriptions of a database.
+    pub(super) fn parts_of_database(&self, oid: Oid) -> Vec<Oid> {
+        let Some(database) = self.databases.get(&oid) else { return Vec::new() };
+        let publications = database.replication.publications.iter().map(|own| own.id);
+        let subscriptions = database.replication.subscriptions.iter().map(|own| own.id);
+        database.collations.iter().map(|own| own.id).chain(publications).chain(subscriptions).collect()
+    }
+
+    /// The database that has the object of a comment. Roles belong to none.
+    pub fn database_of_comment(&self, comment: &CommentDescriptor) -> Option<Oid> {
+        match comment.on {
+            Commented::Collation(database) | Commented::Publication(database) | Commented::Subscription(database) => Some(database),
+            on => self.relations.get(&on.table()?).map(|table| table.database),
         }
     }
 

@@ -136,10 +136,7 @@ impl Temporary {
             Descriptor::Relation(relation) => relation.schema == schema.id,
             Descriptor::Type(ty) => ty.schema == schema.id,
             Descriptor::Routines(overloads) => overloads.schema == schema.id,
-            Descriptor::Comment(comment) => match comment.on {
-                Commented::Index(table) | Commented::Constraint(table) => self.has(Kind::Relation, table),
-                Commented::Role => false,
-            },
+            Descriptor::Comment(comment) => comment.on.table().is_some_and(|table| self.has(Kind::Relation, table)),
             Descriptor::Database(_) | Descriptor::Schema(_) | Descriptor::Role(_) | Descriptor::UserObjects(_) => false,
         }
     }

@@ -31,7 +31,17 @@ impl Printer<'_> {
 
     /// `None` if the type of the part is not certain.
     pub(super) fn access(&self, root: &Expr, chain: &[AccessExpr]) -> Option<Printed> {
-        self.accessed_type(root, chain)?;
+        if let (Some(_), [AccessExpr::Dot(Expr::Identifier(field))], Expr::Nested(_)) = (self.whole_row(root), chain, root) {
+            let relation = match unnest(root) {
+                Expr::QualifiedWildcard(name, _) => name.0.last()?.as_ident()?,
+                other => column_parts(other)?.last()?,
+            };
+            return Some(self.print(&Expr::CompoundIdentifier(vec![relation.clone(), field.clone()]), None));
+        }
+        let is_json = self.type_of(root) == Some(DataType::JSONB) && chain.iter().all(is_subscript);
+        if !is_json {
+            self.accessed_type(root, chain)?;
+        }
         let is_parameter = self.scope.is_some_and(|scope| scope.relations.is_empty() && scope.outer.is_none());
         let is_bare = column_parts(root).is_some() && !is_parameter && chain.first().is_some_and(is_subscript);
         let mut text = self.argument(unnest(root), None);
@@ -43,7 +53,9 @@ impl Printer<'_> {
             text += &match step {
                 AccessExpr::Dot(Expr::Identifier(field)) => format!(".{}", quote_ident(&field.value)),
                 AccessExpr::Dot(_) => return None,
-                AccessExpr::Subscript(Subscript::Index { index }) => format!("[{}]", self.argument(index, Some(DataType::INT4))),
+                AccessExpr::Subscript(Subscript::Index { index }) => {
+                    format!("[{}]", self.argument(index, (!is_json).then_some(DataType::INT4)))
+                }
                 AccessExpr::Subscript(Subscript::Slice { lower_bound, upper_bound, .. }) => {
                     format!("[{}:{}]", bound(lower_bound), bound(upper_bound))
                 }

@@ -12,6 +12,7 @@ pub mod json_table;
 pub mod scope;
 mod sql_json;
 pub mod standard;
+mod syntax_forms;
 mod typing;
 
 use std::cell::Cell;
@@ -82,6 +83,8 @@ pub trait Queries {
 pub trait Objects {
     /// The descriptors.
     fn catalog(&self) -> &CatalogSnapshot;
+    /// Whether a schema of the search path has a user's routine of this name.
+    fn has_routine_named(&self, name: &str) -> bool;
     /// The text of a value that depends on the session: on its search path, time zone or output styles.
     fn object_text(&self, value: &Datum, ty: DataType) -> String;
 }
@@ -149,7 +152,12 @@ impl Printer<'_> {
     /// A key of an index: in parentheses unless it is a function call or, with a collation, a column.
     pub fn key(&self, text: &str) -> String {
         let printed = self.expression(text);
-        match crate::front::parse_expression(text) {
+        let kept = |expr: Expr| match &expr {
+            Expr::Cast { expr: inner, data_type, .. } if self.is_redundant_cast(inner, data_type) => unnest(inner).clone_tree(),
+            _ => expr,
+        };
+        match crate::front::parse_expression(text).map(|(source, expr)| (source, kept(expr))) {
+            Ok((_, Expr::Position { .. } | Expr::Substring { .. } | Expr::Overlay { .. } | Expr::Trim { .. })) => printed,
             Ok((_, Expr::Function(_))) if !text.starts_with("\"@using\"(") => printed,
             Ok((_, Expr::Collate { mut expr, collation })) => match is_plain_column(&expr) {
                 Some(column) => format!("{} COLLATE {}", quote_ident(column), collation_name(&collation)),
@@ -239,6 +247,7 @@ impl Printer<'_> {
                 let fields = last_field.as_ref().map_or_else(|| first.to_string(), |last| format!("{first} to {last}"));
                 atom(format!("{}::interval {}", string_constant(&text), fields.to_lowercase()))
             }
+            Expr::Cast { expr: inner, data_type, .. } if self.is_redundant_cast(inner, data_type) => self.print(inner, None),
             Expr::Cast { expr: inner, data_type, .. } => self.cast(inner, data_type),
             Expr::BinaryOp { left, op, right } => self.binary(left, op, right),
             Expr::UnaryOp { op: UnaryOperator::Not, expr } => {
@@ -255,6 +264,13 @@ impl Printer<'_> {
             Expr::Prefixed { .. } if let Some(printed) = self.extension_prefix_operator(expr) => printed,
             Expr::Prefixed { .. } if let Some(printed) = self.user_prefix_operator(expr) => printed,
             Expr::CompoundFieldAccess { root, access_chain } if let Some(printed) = self.access(root, access_chain) => printed,
+            Expr::IsNormalized { expr, form, negated: false } => {
+                let form = form.as_ref().map(|form| format!("{form} ")).unwrap_or_default();
+                Printed {
+                    text: format!("{} IS {form}NORMALIZED", self.operand(expr, Some(DataType::TEXT), Binding::Is)),
+                    binding: Binding::Any,
+                }
+            }
             Expr::IsNull(e) => self.is(e, "NULL"),
             Expr::IsNotNull(e) => self.is(e, "NOT NULL"),
             Expr::IsTrue(e) => self.is(e, "TRUE"),
@@ -277,7 +293,27 @@ impl Printer<'_> {
             Expr::ILike { negated, expr, pattern, escape_char: None, .. } => {
                 self.compare(expr, if *negated { "!~~*" } else { "~~*" }, pattern)
             }
-            Expr::In { expr, target: ast::InTarget::List(list), negated, .. } => self.in_list(expr, list, *negated),
+            Expr::Like { negated, expr, pattern, escape_char: Some(escape), any: false }
+                if let Some(printed) =
+                    self.escaped_match(expr, if *negated { "!~~" } else { "~~" }, "like_escape", pattern, Some(escape)) =>
+            {
+                printed
+            }
+            Expr::ILike { negated, expr, pattern, escape_char: Some(escape), any: false }
+                if let Some(printed) =
+                    self.escaped_match(expr, if *negated { "!~~*" } else { "~~*" }, "like_escape", pattern, Some(escape)) =>
+            {
+                printed
+            }
+            Expr::SimilarTo { negated, expr, pattern, escape_char }
+                if let Some(printed) =
+                    self.escaped_match(expr, if *negated { "!~" } else { "~" }, "similar_to_escape", pattern, escape_char.as_deref()) =>
+            {
+                printed
+            }
+            Expr::In { expr, target: ast::InTarget::List(list), negated, .. } => {
+                self.row_in_list(expr, list, *negated).unwrap_or_else(|| self.in_list(expr, list, *negated))
+            }
             Expr::In { expr, target: ast::InTarget::Subquery(query), negated, .. } => {
                 let within = atom(format!("({} IN ({}))", self.operand(expr, None, Binding::Comparison), self.query(query)));
                 if *negated { Printed { text: format!("NOT {}", within.text), binding: Binding::Not } } else { within }
@@ -297,7 +333,7 @@ impl Printer<'_> {
                     true => expected.and_then(DataType::element).or(Some(DataType::TEXT)),
                     false => self.common_type(array.elem.iter()),
                 };
-                let items: Vec<String> = array.elem.iter().map(|e| self.argument(e, element)).collect();
+                let items: Vec<String> = array.elem.iter().map(|e| self.unified(e, element)).collect();
                 atom(format!("ARRAY[{}]", items.join(", ")))
             }
             Expr::Case { operand, conditions, else_result, .. } => self.case(operand.as_deref(), conditions, else_result.as_deref()),
@@ -311,7 +347,7 @@ impl Printer<'_> {
                     (self.operand(time_zone, Some(DataType::TEXT), Binding::Unary), self.operand(timestamp, None, Binding::Unary));
                 Printed { text: format!("{time} AT TIME ZONE {zone}"), binding: Binding::Other }
             }
-            other => self.as_written(other),
+            other => self.text_form(other).unwrap_or_else(|| self.as_written(other)),
         }
     }
 
@@ -349,7 +385,8 @@ impl Printer<'_> {
     }
 
     fn is(&self, expr: &Expr, what: &str) -> Printed {
-        Printed { text: format!("{} IS {what}", self.operand(expr, None, Binding::Is)), binding: Binding::Is }
+        let operand = self.whole_row(expr).unwrap_or_else(|| self.operand(expr, None, Binding::Is));
+        Printed { text: format!("{operand} IS {what}"), binding: Binding::Is }
     }
 
     /// `IS [NOT] DISTINCT FROM NULL`, which needs no operator. It differs from `IS [NOT] NULL` for a row.
@@ -366,12 +403,8 @@ impl Printer<'_> {
 
     /// An expression with a cast that its text does not have.
     fn converted(&self, expr: &Expr, to: &str) -> String {
-        let printed = self.print(expr, None);
-        if self.pretty && printed.binding == Binding::Atom {
-            format!("{}::{to}", printed.text)
-        } else {
-            format!("({})::{to}", printed.text)
-        }
+        let operand = wrapped(self.print(expr, None));
+        if self.pretty { format!("{operand}::{to}") } else { format!("({operand})::{to}") }
     }
 
     /// An argument that gains no type, even if it is a literal.
@@ -417,10 +450,10 @@ impl Printer<'_> {
         if let Some(array) = self.array_of(inner, to) {
             return array;
         }
-        let printed = self.print(inner, None);
-        // A bare name would do without in the pretty form.
-        let inner = if self.pretty && printed.binding == Binding::Atom { printed.text } else { format!("({})", printed.text) };
-        atom(format!("{inner}::{to_name}"))
+        if let Some(row) = typing::own_type(&to.to_string()).and_then(|ty| self.typed_row(inner, ty, &to_name)) {
+            return row;
+        }
+        atom(self.converted(inner, &to_name))
     }
 
     /// `ARRAY[…]::T[]` casts each element by itself, without a common type in between.
@@ -444,7 +477,7 @@ impl Printer<'_> {
             let printed: Vec<Printed> = terms.iter().map(|t| self.print(t, None)).collect();
             return self.join(&printed, *op == BinaryOperator::And);
         }
-        self.compare(left, &op.to_string(), right)
+        self.row_comparison(left, op, right).unwrap_or_else(|| self.compare(left, &op.to_string(), right))
     }
 
     /// Terms with AND or OR between.
@@ -492,7 +525,7 @@ impl Printer<'_> {
         let function = crate::functions::resolve_operator(symbol, None, self.type_of(operand)?).ok()?.operator.function;
         let prefix = extension::prefix(Some(crate::functions::extension_of(function.oid)?));
         let operator = if prefix.is_empty() { symbol.to_owned() } else { format!("OPERATOR({prefix}{symbol})") };
-        Some(Printed { text: format!("{operator} {}", self.operand(operand, None, Binding::Unary)), binding: Binding::Other })
+        Some(Printed { text: format!("{operator} {}", self.operand(operand, None, Binding::Unary)), binding: Binding::Any })
     }
 
     /// A prefix operator that cannot be a built-in one.
@@ -523,6 +556,12 @@ impl Printer<'_> {
         if let Some(target) = other.and_then(|o| widened(own, o)) {
             return self.converted(expr, target);
         }
+        if let (Some(own), Some(to)) = (own, parameter)
+            && own != to
+            && [own, to].iter().all(|ty| ty.category() == 'N' && !ty.is_own())
+        {
+            return self.converted(expr, &format_type(to, NO_TYPMOD));
+        }
         self.operand(expr, parameter.filter(|ty| !ty.is_pseudo()).or(other), around)
     }
 
@@ -545,12 +584,17 @@ impl Printer<'_> {
             // CURRENT_TIMESTAMP and the like.
             ast::FunctionArguments::None => return atom(name.to_uppercase()),
             ast::FunctionArguments::Subquery(query) if name == "array" => return atom(format!("ARRAY({})", self.query(query))),
-            ast::FunctionArguments::List(list) if function.name.0.len() == 1 || self.scope.is_none() => list,
+            ast::FunctionArguments::List(list) if function.name.0.len() == 1 || self.scope.is_none() || self.is_unhidden(function) => list,
             _ => return self.as_written(&Expr::Function(function.clone_tree())),
         };
         let star = matches!(&list.args[..], [ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Wildcard)]);
         let plain: Option<Vec<&Expr>> = if star { Some(vec![]) } else { list.args.iter().map(plain_argument).collect() };
-        let Some(plain) = plain else { return self.as_written(&Expr::Function(function.clone_tree())) };
+        let Some(plain) = plain else {
+            return self.call_with_names(function, list).unwrap_or_else(|| self.as_written(&Expr::Function(function.clone_tree())));
+        };
+        if let Some(printed) = self.keyword_call(name, &plain) {
+            return printed;
+        }
         let upper = matches!(name, "coalesce" | "greatest" | "least" | "nullif" | "grouping" | "row").then(|| name.to_uppercase());
         // `ROW(t.*)` would be the columns of `t`, not its row.
         if name == "row" && plain.iter().any(|e| column_parts(e).is_some() && self.whole_row(e).is_some()) {
@@ -667,7 +711,18 @@ impl Printer<'_> {
             (Some(own), Some(to)) if own != to && !own.is_own() && !(own.is_string() && to.is_string() && own != DataType::VARCHAR) => {
                 self.converted(expr, &format_type(to, NO_TYPMOD))
             }
-            _ => self.argument(expr, parameter.or(common)),
+            (_, None) => self.unified(expr, common),
+            _ => self.argument(expr, parameter),
+        }
+    }
+
+    /// One of several values that are converted to a common type.
+    fn unified(&self, expr: &Expr, common: Option<DataType>) -> String {
+        match (self.type_of(expr), common) {
+            (Some(own), Some(to)) if own != to && own.category() == 'N' && !own.is_own() => {
+                self.converted(expr, &format_type(to, NO_TYPMOD))
+            }
+            _ => self.argument(expr, common),
         }
     }
 
@@ -692,10 +747,10 @@ impl Printer<'_> {
             text += &format!(" {}", self.argument(operand, None));
         }
         for when in conditions {
-            text += &format!("{line}    WHEN {} THEN {}", self.argument(&when.condition, tested), self.argument(&when.result, ty));
+            text += &format!("{line}    WHEN {} THEN {}", self.argument(&when.condition, tested), self.unified(&when.result, ty));
         }
         match otherwise {
-            Some(e) => text += &format!("{line}    ELSE {}", self.argument(e, ty)),
+            Some(e) => text += &format!("{line}    ELSE {}", self.unified(e, ty)),
             None => text += &format!("{line}    ELSE {}", literal(&Value::Null, ty)),
         }
         atom(format!("{text}{line}END"))

@@ -36,8 +36,25 @@ impl Printer<'_> {
             }
             Expr::Function(function) if let Some(node) = JsonNode::of_call(function) => self.sql_json_type(&node),
             Expr::Function(function) => self.result_type(function),
+            Expr::Substring { expr, .. } | Expr::Overlay { expr, .. } | Expr::Trim { expr, .. } => {
+                matches!(self.operand_type(expr)?, DataType::TEXT | DataType::VARCHAR).then_some(DataType::TEXT)
+            }
             _ => None,
         }
+    }
+
+    /// Whether a cast to `text` is of a built-in call or operator that returns it. PostgreSQL does not keep such a cast.
+    pub(super) fn is_redundant_cast(&self, inner: &Expr, to: &ast::DataType) -> bool {
+        let is_certain = match unnest(inner) {
+            Expr::Function(ast::Function { name, args: ast::FunctionArguments::List(list), .. }) => {
+                let (name, args) = (name.to_string(), list.args.iter().map(plain_argument).collect::<Option<Vec<_>>>());
+                name == "coalesce" || args.is_some_and(|args| self.resolved(&name, &args).is_some())
+            }
+            Expr::BinaryOp { .. } | Expr::Case { .. } | Expr::CompoundFieldAccess { .. } => true,
+            Expr::Substring { .. } | Expr::Overlay { .. } | Expr::Trim { .. } => true,
+            _ => false,
+        };
+        is_certain && parse_type(to) == Some(DataType::TEXT) && self.type_of(inner) == Some(DataType::TEXT)
     }
 
     fn result_type(&self, function: &ast::Function) -> Option<DataType> {

@@ -154,8 +154,9 @@ impl DdlRun<'_> {
         }
     }
 
-    fn alter_collation(&mut self, name: &ast::ObjectName, action: &CollationAction) -> Result<()> {
-        let Some(mut own) = self.own_collation(name)? else {
+    /// A user's collation, which the role must own.
+    pub(super) fn owned_collation(&self, name: &ast::ObjectName) -> Result<CollationDescriptor> {
+        let Some(own) = self.own_collation(name)? else {
             let last = self.split_name(name)?.1;
             return Err(match collation::built_in(&last) {
                 Some(_) => not_owner("collation", &last),
@@ -165,6 +166,11 @@ impl DdlRun<'_> {
         if !self.rights().has(own.owner) {
             return Err(not_owner("collation", &own.name));
         }
+        Ok(own)
+    }
+
+    fn alter_collation(&mut self, name: &ast::ObjectName, action: &CollationAction) -> Result<()> {
+        let mut own = self.owned_collation(name)?;
         match action {
             // Versions are recorded by indexes, and only REINDEX changes them.
             CollationAction::Refresh => {

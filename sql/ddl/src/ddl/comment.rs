@@ -4,13 +4,15 @@ use sqlparser::ast;
 
 use super::DdlRun;
 use super::names::display;
+use super::rights::policy;
 use crate::catalog::constraint::constraints;
 use crate::catalog::descriptor::{CommentDescriptor, Commented, Oid};
 use crate::catalog::store::Descriptor;
 use crate::error::{Result, SqlError, SqlState};
+use crate::rights::check::not_owner;
 
 impl DdlRun<'_> {
-    /// `object` is index, constraint (of table `on`) or role.
+    /// `object` is the keyword for its kind. `on` is the table of a constraint or policy.
     pub(super) fn comment_apart(
         &mut self,
         object: &str,
@@ -33,6 +35,29 @@ impl DdlRun<'_> {
                 (found.ok_or_else(missing)?, Commented::Constraint(relation.id))
             }
             ("role", _) => (self.role_oid(&self.split_name(name)?.1)?, Commented::Role),
+            ("policy", Some(on)) => {
+                let table = self.relation(on)?;
+                if !self.rights().has(table.owner) {
+                    return Err(not_owner("relation", &table.name));
+                }
+                (table.policies[policy::place(&table, &self.split_name(name)?.1)?].id, Commented::Policy(table.id))
+            }
+            ("statistics", _) => {
+                let (table, at) = self.statistics_object(name, false)?.ok_or_else(|| SqlError::internal("no statistics object"))?;
+                (table.statistics[at].id, Commented::Statistics(table.id))
+            }
+            ("collation", _) => (self.owned_collation(name)?.id, Commented::Collation(self.database)),
+            ("publication", _) => {
+                (self.owned_publication(&self.replication(), &self.split_name(name)?.1)?.id, Commented::Publication(self.database))
+            }
+            ("subscription", _) => {
+                let (all, name) = (self.replication(), self.split_name(name)?.1);
+                let subscription = all.subscription(&name)?;
+                if !self.rights().has(subscription.owner) {
+                    return Err(not_owner("subscription", &name));
+                }
+                (subscription.id, Commented::Subscription(self.database))
+            }
             (other, _) => return Err(SqlError::unsupported(format!("COMMENT ON {}", other.to_ascii_uppercase()))),
         };
         match comment {

@@ -68,7 +68,7 @@ impl DdlRun<'_> {
     }
 
     /// The table that has the object, and the object's place there.
-    fn statistics_object(&mut self, name: &ast::ObjectName, if_exists: bool) -> Result<Option<(RelationDescriptor, usize)>> {
+    pub(super) fn statistics_object(&mut self, name: &ast::ObjectName, if_exists: bool) -> Result<Option<(RelationDescriptor, usize)>> {
         let (schema, last) = self.split_name(name)?;
         let schemas = match &schema {
             Some(schema) => vec![self.schema_oid(schema)?],

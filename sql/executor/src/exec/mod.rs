@@ -19,6 +19,7 @@
 //!   trigger        triggers: firing, the queue of AFTER events, transition tables
 //!   sequence       nextval and friends
 //!   transaction_id transaction IDs, and the xmin of written rows
+//!   view_functions functions that read a system view
 //!   routine        calls of users' functions, which the session runs
 //!   snapshot       snapshots that sessions share
 //!   backfill copy  index building and validation; bulk loading
@@ -60,6 +61,7 @@ pub mod spill;
 pub mod subquery;
 pub mod transaction_id;
 pub mod trigger;
+mod view_functions;
 
 #[cfg(test)]
 mod tests;

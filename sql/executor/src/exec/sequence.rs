@@ -195,6 +195,14 @@ async fn call_other(function: &'static FunctionDef, args: &[Datum], cx: &mut Exe
         (name, [object, rest @ ..]) if super::sizes::is_size_function(name) => super::sizes::call(name, object, rest.first(), cx).await,
         _ if transaction_id::computes(function) => transaction_id::call(function, args, cx).await,
         ("pg_logical_emit_message", _) => cx.cancel.run(cx.functions.emit_message(args, cx.txn)).await?,
+        (_, [object]) if let Some(views) = crate::functions::views_of_counter(function) => {
+            super::view_functions::counter(function, views, object, cx).await
+        }
+        ("timeofday", []) => {
+            // The session answers with its clock.
+            let now = cx.functions.call(function, args).await?;
+            crate::functions::time_of_day(&now, &cx.session.timezone)
+        }
         ("pg_trigger_depth", []) => Ok(Datum::Int4(cx.deferred.triggers.depth)),
         ("pg_export_snapshot", []) => {
             cx.txn.pin_snapshot();

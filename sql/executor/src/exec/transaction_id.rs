@@ -124,7 +124,7 @@ pub(super) fn append_xmin(bytes: &mut Vec<u8>, start: usize, cx: &ExecContext<'_
 pub(super) fn computes(function: &FunctionDef) -> bool {
     match function.name {
         "txid_current" | "txid_current_if_assigned" | "pg_current_xact_id" | "pg_current_xact_id_if_assigned" => true,
-        "txid_current_snapshot" | "pg_current_snapshot" => true,
+        "txid_current_snapshot" | "pg_current_snapshot" | "age" => true,
         "current_xid" | "untracked_xmin" | "unrecorded_xmin" | "require_unchanged" => function.oid == 0,
         _ => false,
     }
@@ -144,6 +144,18 @@ pub(super) async fn call(function: &FunctionDef, args: &[Datum], cx: &mut ExecCo
             Ok(Datum::Oid(if is_own { *writer } else { *initial }))
         }
         ("txid_current_snapshot" | "pg_current_snapshot", _) => Box::pin(current_snapshot(cx)).await,
+        // The catalogs have such IDs where PostgreSQL has the limit of frozen rows. Nothing has to be frozen here, so they do not age.
+        ("age", [Datum::Oid(..FIRST_NORMAL_XID)]) => Ok(Datum::Int4(0)),
+        ("age", [Datum::Oid(id)]) => {
+            let newest = match assigned(cx.sequences, cx.txn) {
+                Some(own) => own,
+                None => match &Box::pin(current_snapshot(cx)).await? {
+                    Datum::Other(value) if let Other::Snapshot(snapshot) = &**value => snapshot.xmax,
+                    _ => return Err(SqlError::internal("a snapshot of another type")),
+                },
+            };
+            Ok(Datum::Int4((newest as u32).wrapping_sub(*id) as i32))
+        }
         ("current_xid", _) => Ok(Datum::Oid(current(cx).await? as u32)),
         // In PostgreSQL a transaction has an ID from its first write.
         (name, _) if name.ends_with("_if_assigned") && assigned(cx.sequences, cx.txn).is_none() && !cx.txn.has_writes() => Ok(Datum::Null),

@@ -81,7 +81,11 @@ fn fill(types: &[DataType], x: &[Datum]) -> Result<Datum> {
             return err(SqlState::PROGRAM_LIMIT_EXCEEDED, format!("array size exceeds the maximum allowed ({MAX_ELEMENTS})"));
         }
         total = total.saturating_mul(i64::from(n));
-        dims.push((n, i4(lower)?));
+        let lower = i4(lower)?;
+        if lower.checked_add(n).is_none() {
+            return err(SqlState::PROGRAM_LIMIT_EXCEEDED, format!("array lower bound is too large: {lower}"));
+        }
+        dims.push((n, lower));
     }
     let _claim = limits::reserve_array(total as usize, (total as usize).saturating_mul(x[0].size() - size_of::<Datum>()))?;
     let element = types.first().copied().unwrap_or(DataType::TEXT);
@@ -91,9 +95,10 @@ fn fill(types: &[DataType], x: &[Datum]) -> Result<Datum> {
     Ok(made(Array { element, dims, elements: vec![x[0].clone(); total as usize] }))
 }
 
-fn dimension(x: &[Datum]) -> Result<Option<(i32, i32)>> {
+/// The length and lower bound of the dimension that the second argument names.
+pub(super) fn dimension(x: &[Datum]) -> Result<Option<(i32, i32)>> {
     let (a, n) = (array(&x[0])?, i4(&x[1])?);
-    Ok(usize::try_from(n - 1).ok().and_then(|i| a.dims.get(i).copied()))
+    Ok(usize::try_from(n).ok().and_then(|n| a.dims.get(n.checked_sub(1)?).copied()))
 }
 
 /// How many of ascending thresholds a value has reached.
@@ -137,7 +142,7 @@ pub(super) const ENTRIES: &[Entry] = &[
     t("array_fill_with_lower_bounds", |_, ty, x| fill(ty, x)),
     s("array_length", |_, x| Ok(dimension(x)?.map_or(Datum::Null, |d| Datum::Int4(d.0)))),
     s("array_lower", |_, x| Ok(dimension(x)?.map_or(Datum::Null, |d| Datum::Int4(d.1)))),
-    s("array_upper", |_, x| Ok(dimension(x)?.map_or(Datum::Null, |d| Datum::Int4(d.0 + d.1 - 1)))),
+    s("array_upper", |_, x| Ok(dimension(x)?.map_or(Datum::Null, |d| Datum::Int4(d.1.saturating_add(d.0 - 1))))),
     s("array_ndims", |_, x| Ok(Some(array(&x[0])?.dims.len()).filter(|n| *n > 0).map_or(Datum::Null, |n| Datum::Int4(n as i32)))),
     s("array_dims", |_, x| Ok(array(&x[0])?.dims_text().map_or(Datum::Null, txt))),
     s("array_cardinality", |_, x| Ok(Datum::Int4(array(&x[0])?.elements.len() as i32))),
@@ -146,6 +151,4 @@ pub(super) const ENTRIES: &[Entry] = &[
     s("arraycontains", |_, x| Ok(Datum::Bool(array(&x[0])?.contains(array(&x[1])?)))),
     s("arraycontained", |_, x| Ok(Datum::Bool(array(&x[1])?.contains(array(&x[0])?)))),
     s("arrayoverlap", |_, x| Ok(Datum::Bool(array(&x[0])?.overlaps(array(&x[1])?)))),
-    s("array_larger", |_, x| Ok(if order(&x[0], &x[1])?.is_gt() { x[0].clone() } else { x[1].clone() })),
-    s("array_smaller", |_, x| Ok(if order(&x[0], &x[1])?.is_lt() { x[0].clone() } else { x[1].clone() })),
 ];

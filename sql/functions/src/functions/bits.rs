@@ -5,7 +5,7 @@ use super::compare::{six, three_way};
 use super::order::order;
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::other::bits::{Bits, Join};
-use crate::types::{Datum, Other};
+use crate::types::{DataType, Datum, Other};
 
 fn bits(d: &Datum) -> Result<&Bits> {
     match d {
@@ -46,6 +46,11 @@ fn place(b: &Bits, n: i32) -> Result<usize> {
     }
 }
 
+fn from_integer(x: &[Datum]) -> Result<Datum> {
+    let length = super::modifiers::checked(DataType::BIT, i4(&x[1])?)?.max(1);
+    Ok(made(Bits::from_integer(super::args::i8(&x[0])?, length as usize)))
+}
+
 pub(super) const COMPARISON: &[Entry] = six! {
     "biteq" "bitne" "bitlt" "bitle" "bitgt" "bitge": |x| order(&x[0], &x[1])?;
 };
@@ -80,10 +85,8 @@ pub(super) const ENTRIES: &[Entry] = &[
             _ => Err(invalid("new bit must be 0 or 1")),
         }
     }),
-    s("bit", |_, x| bits(&x[0])?.clone().with_length(i4(&x[1])?, super::args::boolean(&x[2])?).map(made)),
-    s("varbit", |_, x| bits(&x[0])?.clone().within_length(i4(&x[1])?, super::args::boolean(&x[2])?).map(made)),
-    s("bitfromint4", |_, x| Ok(made(Bits::from_integer(i4(&x[0])?.into(), i4(&x[1])?.max(1) as usize)))),
-    s("bitfromint8", |_, x| Ok(made(Bits::from_integer(super::args::i8(&x[0])?, i4(&x[1])?.max(1) as usize)))),
+    s("bitfromint4", |_, x| from_integer(x)),
+    s("bitfromint8", |_, x| from_integer(x)),
     s("bittoint4", |_, x| {
         let n = bits(&x[0])?.to_integer(32).ok_or_else(|| super::args::out_of_range("integer"))?;
         Ok(Datum::Int4(n as i32))

@@ -166,6 +166,12 @@ pub(super) const COMPARISON: &[Entry] = six! {
     "timestamp_eq_date" "timestamp_ne_date" "timestamp_lt_date" "timestamp_le_date" "timestamp_gt_date" "timestamp_ge_date": |x| day_order(x)?;
 };
 
+pub(super) const THREE_WAYS: &[Entry] = &[
+    s("date_cmp_timestamp", |_, x| Ok(Datum::Int4(day_order(x)? as i32))),
+    s("timestamp_cmp_date", |_, x| Ok(Datum::Int4(day_order(x)? as i32))),
+    s("compare_instants", |c, x| Ok(Datum::Int4(instant(c, &x[0])?.cmp(&instant(c, &x[1])?) as i32))),
+];
+
 /// `overlaps` on values already brought to `(start, end, start, end)`; NULL bounds follow the standard.
 fn overlaps(x: [Datum; 4]) -> Result<Datum> {
     let [s1, e1, s2, e2] = x;

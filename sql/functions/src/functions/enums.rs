@@ -47,6 +47,4 @@ pub(super) const ENTRIES: &[Entry] = &[
     t("enum_range_all", |_, types, _| Ok(range(types, None, None))),
     t("enum_range_bounds", |_, types, x| Ok(range(types, position(&x[0]), position(&x[1])))),
     s("enum_cmp", |_, x| Ok(three_way(order(&x[0], &x[1])?))),
-    s("enum_larger", |_, x| Ok(if order(&x[0], &x[1])?.is_gt() { x[0].clone() } else { x[1].clone() })),
-    s("enum_smaller", |_, x| Ok(if order(&x[0], &x[1])?.is_lt() { x[0].clone() } else { x[1].clone() })),
 ];

@@ -295,6 +295,4 @@ pub(super) const MATH: &[Entry] = &[
         if v < 1.0 { out_of_domain() } else { Ok(Datum::Float8(v.acosh())) }
     }),
     s("datanh", |_, x| unit_input(f8(&x[0])?, f64::atanh)),
-    s("float4larger", |_, x| Ok(Datum::Float4(f4(&x[0])?.max(f4(&x[1])?)))),
-    s("float8larger", |_, x| Ok(Datum::Float8(f8(&x[0])?.max(f8(&x[1])?)))),
 ];

@@ -23,7 +23,7 @@ pub(super) const SENDS: &[Entry] = sends! {
     "regproceduresend" "regprocsend" "regrolesend" "regtypesend" "textsend" "tidsend" "time_send" "timestamp_send" "timestamptz_send" "timetz_send"
     "tsquerysend" "tsvectorsend" "unknownsend" "uuid_send" "varbit_send" "varcharsend" "xid8send" "xidsend"
     "point_send" "lseg_send" "path_send" "box_send" "poly_send" "line_send" "circle_send" "cube_send" "lquery_send" "ltree_send" "ltxtq_send"
-    "vector_send"
+    "vector_send" "cstring_send"
 };
 
 macro_rules! three_ways {
@@ -33,20 +33,23 @@ macro_rules! three_ways {
 pub(super) const THREE_WAYS: &[Entry] = three_ways! {
     "btarraycmp" "btboolcmp" "btcharcmp" "btint24cmp" "btint28cmp" "btint42cmp" "btint48cmp" "btint82cmp" "btint84cmp" "btnamecmp" "btnametextcmp"
     "btoidcmp" "btrecordcmp" "bttext_pattern_cmp" "bttextnamecmp" "byteacmp" "date_cmp" "jsonb_cmp" "time_cmp" "timestamp_cmp"
-    "timetz_cmp" "uuid_cmp"
+    "timetz_cmp" "uuid_cmp" "gin_compare_jsonb" "gin_cmp_tslexeme"
 };
 
 fn padded(x: &[Datum]) -> Result<std::cmp::Ordering> {
     Ok(text(&x[0])?.trim_end_matches(' ').cmp(text(&x[1])?.trim_end_matches(' ')))
 }
 
-fn larger(x: &[Datum]) -> Result<Datum> {
-    Ok(if order(&x[0], &x[1])?.is_gt() { x[0].clone() } else { x[1].clone() })
+macro_rules! extremes {
+    ($($prefix:literal)*) => { &[$(
+        s(concat!($prefix, "larger"), |_, x| Ok(x[usize::from(order(&x[0], &x[1])?.is_le())].clone())),
+        s(concat!($prefix, "smaller"), |_, x| Ok(x[usize::from(order(&x[0], &x[1])?.is_ge())].clone())),
+    )*] };
 }
 
-fn smaller(x: &[Datum]) -> Result<Datum> {
-    Ok(if order(&x[0], &x[1])?.is_lt() { x[0].clone() } else { x[1].clone() })
-}
+pub(super) const EXTREMES: &[Entry] = extremes! {
+    "array_" "cash" "enum_" "float4" "float8" "interval_" "network_" "pg_lsn_" "record_" "tid" "time_" "timetz_" "xid8_"
+};
 
 pub(super) const ENTRIES: &[Entry] = &[
     s("btfloat4cmp", |_, x| Ok(three_way(float_order(f8(&x[0])?, f8(&x[1])?)))),
@@ -58,12 +61,6 @@ pub(super) const ENTRIES: &[Entry] = &[
     s("bpchar_pattern_le", |_, x| Ok(Datum::Bool(padded(x)?.is_le()))),
     s("bpchar_pattern_gt", |_, x| Ok(Datum::Bool(padded(x)?.is_gt()))),
     s("bpchar_pattern_ge", |_, x| Ok(Datum::Bool(padded(x)?.is_ge()))),
-    s("bpchar_larger", |_, x| Ok(if padded(x)?.is_gt() { x[0].clone() } else { x[1].clone() })),
-    s("bpchar_smaller", |_, x| Ok(if padded(x)?.is_lt() { x[0].clone() } else { x[1].clone() })),
-    s("interval_larger", |_, x| larger(x)),
-    s("interval_smaller", |_, x| smaller(x)),
-    s("time_larger", |_, x| larger(x)),
-    s("time_smaller", |_, x| smaller(x)),
-    s("timetz_larger", |_, x| larger(x)),
-    s("timetz_smaller", |_, x| smaller(x)),
+    s("bpchar_larger", |_, x| Ok(if padded(x)?.is_ge() { x[0].clone() } else { x[1].clone() })),
+    s("bpchar_smaller", |_, x| Ok(if padded(x)?.is_le() { x[0].clone() } else { x[1].clone() })),
 ];

@@ -5,7 +5,7 @@
 use super::args::{Entry, i8 as int8};
 use super::strings::t;
 use crate::error::{Result, SqlError, SqlState};
-use crate::types::{DataType, Datum, Other};
+use crate::types::{DataType, Datum, Other, Range};
 
 /// What a hash starts from, beside the length.
 const START: u32 = 0x9e37_79b9u32.wrapping_add(3_923_095);
@@ -99,6 +99,20 @@ fn numeric(n: &crate::types::Numeric, seed: u64) -> u64 {
     bytes(&data, seed) ^ i64::from(weight) as u64
 }
 
+/// Rotates each half by one bit.
+fn rotated(hash: u64) -> u64 {
+    u64::from(((hash >> 32) as u32).rotate_left(1)) << 32 | u64::from((hash as u32).rotate_left(1))
+}
+
+fn range_hash(range: &Range, seed: u64) -> Result<u64> {
+    const EMPTY: u32 = 1;
+    let Some((lower, upper)) = &range.bounds else { return Ok(rotated(word(EMPTY, seed))) };
+    let bits = [lower.inclusive, upper.inclusive, lower.value.is_none(), upper.value.is_none()];
+    let flags = bits.into_iter().zip(1..).map(|(is_set, at)| u32::from(is_set) << at).sum();
+    let bound = |bound: &Option<Datum>| bound.as_ref().map_or(Ok(0), |bound| value(bound.natural_type(), bound, seed));
+    Ok(rotated(word(flags, seed) ^ bound(&lower.value)?) ^ bound(&upper.value)?)
+}
+
 /// The hash of a value of a type, as its default operator class has it.
 pub(super) fn value(ty: DataType, d: &Datum, seed: u64) -> Result<u64> {
     let list = |start: u64, items: &[Datum], of: &dyn Fn(&Datum) -> DataType| {
@@ -132,6 +146,10 @@ pub(super) fn value(ty: DataType, d: &Datum, seed: u64) -> Result<u64> {
             let is_padded = |field: &Datum| fields.blank_padded().iter().any(|at| std::ptr::eq(fields.value_at(*at), field));
             list(0, fields, &|field| if is_padded(field) { DataType::BPCHAR } else { field.natural_type() })?
         }
+        Datum::Range(range) => range_hash(range, seed)?,
+        Datum::Multirange(all) => all.ranges.iter().try_fold(1_u64, |sum, range| -> Result<u64> {
+            Ok(sum.wrapping_shl(5).wrapping_sub(sum).wrapping_add(range_hash(range, seed)?))
+        })?,
         Datum::Other(o) => match &**o {
             Other::Inet(v) => {
                 let mut data = Vec::new();
@@ -167,6 +185,8 @@ pub(super) const ENTRIES: &[Entry] = hashes! {
     "hash_array" "hash_array_extended", "hash_record" "hash_record_extended", "pg_lsn_hash" "pg_lsn_hash_extended",
     "hashinet" "hashinetextended", "hashmacaddr" "hashmacaddrextended", "hashmacaddr8" "hashmacaddr8extended",
     "hashbool" "hashboolextended", "hashbytea" "hashbyteaextended", "hashdate" "hashdateextended",
+    "hash_range" "hash_range_extended", "hash_multirange" "hash_multirange_extended", "hashxid" "hashxidextended",
+    "hashxid8" "hashxid8extended", "hashcid" "hashcidextended",
 };
 
 #[cfg(test)]

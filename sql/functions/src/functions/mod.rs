@@ -22,13 +22,16 @@ mod forms;
 mod golden;
 mod hash;
 mod icu_case;
+mod in_range;
 mod input_output;
 mod integer;
 mod json;
 pub mod like;
+mod modifiers;
 mod money;
 mod network;
 mod numeric;
+mod of_views;
 pub mod order;
 pub mod ordered_set;
 mod partition;
@@ -59,8 +62,10 @@ pub use coerce::select_common_type;
 pub use extension::amcheck::{MERIDIAN_CHECK_OID, is_check_function};
 pub use extension::tablefunc::runs_queries;
 use format::read_strictly;
+pub use format::time_of_day;
 pub use json::JSON_RECORDS;
 pub use like::{like_escape, like_prefix};
+pub use of_views::{view_of_set, views_of_counter};
 pub use partition::{has_partition_hash, hash_remainder};
 pub use pg18::UuidV7Sequence;
 pub use regexp::{like_regex, similar_to_regexp};
@@ -204,6 +209,7 @@ fn topics() -> Vec<&'static [args::Entry]> {
         ranges::COMPARISON,
         datetime::MIXED,
         datetime::COMPARISON,
+        datetime::THREE_WAYS,
         datetime::ARITHMETIC,
         datetime::FUNCTIONS,
         arrays::COMPARISON,
@@ -264,9 +270,15 @@ fn topics() -> Vec<&'static [args::Entry]> {
         record_images::ENTRIES,
         forms::SENDS,
         forms::THREE_WAYS,
+        forms::EXTREMES,
         forms::ENTRIES,
         input_output::INPUTS,
-        input_output::OUTPUT,
+        input_output::ENTRIES,
+        in_range::ENTRIES,
+        of_views::SETS,
+        of_views::COUNTERS,
+        modifiers::INPUT_OUTPUT,
+        modifiers::ENTRIES,
     ];
     all.extend(aggregate::TOPICS);
     all.extend(format::TOPICS);

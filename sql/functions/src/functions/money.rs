@@ -53,14 +53,6 @@ pub(super) const COMPARISON: &[Entry] = six! {
     "xid8eq" "xid8ne" "xid8lt" "xid8le" "xid8gt" "xid8ge": |x| order(&x[0], &x[1])?;
 };
 
-fn larger(x: &[Datum]) -> Result<Datum> {
-    Ok(if order(&x[0], &x[1])?.is_gt() { x[0].clone() } else { x[1].clone() })
-}
-
-fn smaller(x: &[Datum]) -> Result<Datum> {
-    Ok(if order(&x[0], &x[1])?.is_lt() { x[0].clone() } else { x[1].clone() })
-}
-
 pub(super) const ENTRIES: &[Entry] = &[
     s("cash_cmp", |_, x| Ok(three_way(order(&x[0], &x[1])?))),
     s("cash_pl", |_, x| made(cents(&x[0])?.checked_add(cents(&x[1])?))),
@@ -84,13 +76,14 @@ pub(super) const ENTRIES: &[Entry] = &[
     s("cash_div_int2", |_, x| divided(x)),
     s("cash_div_int4", |_, x| divided(x)),
     s("cash_div_int8", |_, x| divided(x)),
-    s("cashlarger", |_, x| larger(x)),
-    s("cashsmaller", |_, x| smaller(x)),
     s("cash_words", |_, x| Ok(txt(money::words(cents(&x[0])?)))),
     s("cash_numeric", |_, x| Numeric::new(cents(&x[0])?.into(), 2).map(super::numeric::num)),
     s("int4_cash", |_, x| made(i8(&x[0])?.checked_mul(money::PARTS))),
     s("int8_cash", |_, x| made(i8(&x[0])?.checked_mul(money::PARTS))),
-    s("numeric_cash", |_, x| made(numeric(&x[0])?.mul(&Numeric::from(money::PARTS))?.round(0).to_integer("money").ok())),
+    s("numeric_cash", |_, x| match numeric(&x[0])?.mul(&Numeric::from(money::PARTS))?.round(0) {
+        cents if cents.is_finite() => made(cents.to_integer("money").ok()),
+        special => special.to_integer("bigint").and_then(|cents| made(Some(cents))),
+    }),
 ];
 
 /// The sum of two amounts, for the aggregate.
@@ -112,6 +105,9 @@ fn moved(at: &Datum, by: &Datum, back: bool) -> Result<Datum> {
             SqlState::FEATURE_NOT_SUPPORTED,
             format!("cannot {} NaN {} pg_lsn", if back { "subtract" } else { "add" }, if back { "from" } else { "to" }),
         );
+    }
+    if by.is_infinite() {
+        return err(SqlState::FEATURE_NOT_SUPPORTED, "cannot convert infinity to pg_lsn");
     }
     let sum = if back { at.sub(by)? } else { at.add(by)? };
     location(&sum)
@@ -144,8 +140,6 @@ fn snapshot(d: &Datum) -> Result<&Snapshot> {
 
 pub(super) const LOG: &[Entry] = &[
     s("pg_lsn_cmp", |_, x| Ok(three_way(order(&x[0], &x[1])?))),
-    s("pg_lsn_larger", |_, x| larger(x)),
-    s("pg_lsn_smaller", |_, x| smaller(x)),
     s("pg_lsn_mi", |_, x| difference(x)),
     s("pg_wal_lsn_diff", |_, x| difference(x)),
     s("pg_lsn_pli", |_, x| moved(&x[0], &x[1], false)),
@@ -160,11 +154,7 @@ pub(super) const LOG: &[Entry] = &[
         location(n)
     }),
     s("xid8cmp", |_, x| Ok(three_way(order(&x[0], &x[1])?))),
-    s("xid8_larger", |_, x| larger(x)),
-    s("xid8_smaller", |_, x| smaller(x)),
     s("xid8toxid", |_, x| Ok(Datum::Oid(transaction(&x[0])? as u32))),
-    s("tidlarger", |_, x| larger(x)),
-    s("tidsmaller", |_, x| smaller(x)),
     s("cideq", |_, x| Ok(Datum::Bool(x[0] == x[1]))),
     s("pg_visible_in_snapshot", |_, x| Ok(Datum::Bool(snapshot(&x[1])?.sees(transaction(&x[0])?)))),
 ];

@@ -68,8 +68,6 @@ pub(super) const ENTRIES: &[Entry] = &[
     s("inet_server_addr", |cx, _| Ok(cx.session.settings.get("listen_addresses").map_or(Datum::Null, |address| address_or_null(address)))),
     s("inet_client_port", |cx, _| Ok(super::host_and_port(&cx.session.client).1.map_or(Datum::Null, Datum::Int4))),
     s("network_cmp", |_, x| Ok(three_way(inet(&x[0])?.cmp(inet(&x[1])?)))),
-    s("network_larger", |_, x| Ok(if inet(&x[0])? > inet(&x[1])? { x[0].clone() } else { x[1].clone() })),
-    s("network_smaller", |_, x| Ok(if inet(&x[0])? < inet(&x[1])? { x[0].clone() } else { x[1].clone() })),
     s("network_sub", |_, x| Ok(holds(inet(&x[1])?, inet(&x[0])?, true))),
     s("network_subeq", |_, x| Ok(holds(inet(&x[1])?, inet(&x[0])?, false))),
     s("network_sup", |_, x| Ok(holds(inet(&x[0])?, inet(&x[1])?, true))),

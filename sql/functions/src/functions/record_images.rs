@@ -8,6 +8,7 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::types::{DataType, Datum, record_fields, write_binary};
 
 pub(super) const ENTRIES: &[Entry] = &[
+    t("btrecordimagecmp", |_, types, x| Ok(Datum::Int4(order(types, x)? as i32))),
     t("record_image_eq", |_, types, x| Ok(Datum::Bool(first_difference(types, x)?.is_none()))),
     t("record_image_ne", |_, types, x| Ok(Datum::Bool(first_difference(types, x)?.is_some()))),
     t("record_image_lt", |_, types, x| Ok(Datum::Bool(order(types, x)?.is_lt()))),

@@ -4,7 +4,7 @@
 //! `generate_series` alone can give more rows than its arguments have bytes, so it is also there as an iterator ([`lazy`]): the
 //! executor pulls from it as far as somebody wants rows. Every other set is at most as long as its argument.
 
-use super::args::{Entry, array, boolean, i4, i8, interval, invalid, numeric, text, timestamp};
+use super::args::{Entry, array, boolean, i8, interval, invalid, numeric, text, timestamp};
 use super::datetime::known_zone;
 use super::numeric::num;
 use super::{EvalContext, FunctionBody, FunctionDef};
@@ -169,11 +169,10 @@ fn expand_array(x: &[Datum], emit: &mut Emit<'_>) -> Result<()> {
 }
 
 fn subscripts(x: &[Datum], emit: &mut Emit<'_>) -> Result<()> {
-    let (a, n) = (array(&x[0])?, i4(&x[1])?);
     let reverse = x.get(2).map(boolean).transpose()?.unwrap_or(false);
-    let Some((len, lower)) = usize::try_from(n - 1).ok().and_then(|i| a.dims.get(i).copied()) else { return Ok(()) };
+    let Some((len, lower)) = super::arrays::dimension(x)? else { return Ok(()) };
     for i in 0..len {
-        emit(vec![Datum::Int4(if reverse { lower + len - 1 - i } else { lower + i })])?;
+        emit(vec![Datum::Int4(if reverse { lower + (len - 1 - i) } else { lower + i })])?;
     }
     Ok(())
 }
@@ -188,6 +187,9 @@ pub(super) const ENTRIES: &[Entry] = &[
     set("generate_series_timestamp", |_, x, e| all(timestamps(x, None)?, e)),
     set("generate_series_timestamptz", |c, x, e| all(timestamps(x, Some(&c.session.timezone))?, e)),
     set("generate_series_timestamptz_at_zone", |_, x, e| all(timestamps(x, None)?, e)),
+    // The files of `exec::spill` have no names, so their directory lists nothing.
+    set("pg_ls_tmpdir_noargs", |_, _, _| Ok(())),
+    set("pg_ls_tmpdir_1arg", |_, _, _| Ok(())),
     set("pg_expandarray", |_, x, e| expand_array(x, e)),
     set("generate_subscripts", |_, x, e| subscripts(x, e)),
     set("generate_subscripts_nodir", |_, x, e| subscripts(x, e)),

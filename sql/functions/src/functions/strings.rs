@@ -429,6 +429,7 @@ pub(super) const ENTRIES: &[Entry] = &[
         let read = encoding(text(&x[1])?, "source")?.decode(bytes(&x[0])?)?;
         Ok(Datum::Bytea(encoding(text(&x[2])?, "destination")?.encode(&read)?.into()))
     }),
+    s("length_in_encoding", |_, x| Ok(Datum::Int4(encoding(text(&x[1])?, "source")?.decode(bytes(&x[0])?)?.chars().count() as i32))),
     s("pg_convert_to", |_, x| Ok(Datum::Bytea(encoding(text(&x[1])?, "destination")?.encode(text(&x[0])?)?.into()))),
     // Always an error, as in a PostgreSQL database whose encoding is UTF8.
     s("to_ascii_default", |_, x| to_ascii(text(&x[0])?, Encoding::UTF8)),

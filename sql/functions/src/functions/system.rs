@@ -31,8 +31,16 @@ const fn window(key: &'static str) -> Entry {
 }
 
 /// Asks the catalog by the function's SQL name.
-fn ask(ctx: &EvalContext<'_>, name: &str, x: &[Datum]) -> Result<Datum> {
+pub(super) fn ask(ctx: &EvalContext<'_>, name: &str, x: &[Datum]) -> Result<Datum> {
     ctx.catalog.system_function(name, x).unwrap_or_else(|| Err(SqlError::unsupported(format!("function {name}"))))
+}
+
+fn relation_named(ctx: &EvalContext<'_>, name: &str) -> Result<Option<u32>> {
+    match crate::types::split_name(name) {
+        // From release 16 on, a text that is no name is like the name of nothing.
+        None if ctx.session.release() < Release::Pg18 => err(SqlState::INVALID_NAME, "invalid name syntax"),
+        _ => Ok(ctx.catalog.relation_oid(name, &ctx.session.search_path)),
+    }
 }
 
 /// A definition text, NULL for an unknown object. A last argument of `true` asks for the pretty form, which the catalog knows by PostgreSQL's
@@ -44,7 +52,7 @@ fn definition(ctx: &EvalContext<'_>, what: &str, x: &[Datum]) -> Result<Datum> {
     };
     let object = match &x[0] {
         // `pg_get_viewdef` also takes a name.
-        Datum::Text(name) => match ctx.catalog.relation_oid(name, &ctx.session.search_path) {
+        Datum::Text(name) => match relation_named(ctx, name)? {
             Some(found) => found,
             None => return err(SqlState::UNDEFINED_TABLE, format!("relation \"{name}\" does not exist")),
         },
@@ -168,7 +176,11 @@ fn schemas<'c>(ctx: &'c EvalContext<'_>, implicit: bool) -> Vec<&'c str> {
 fn named_object(ctx: &EvalContext<'_>, ty: DataType, name: &str) -> Result<Datum> {
     let missing = [SqlState::UNDEFINED_FUNCTION, SqlState::UNDEFINED_OBJECT, SqlState::INVALID_SCHEMA_NAME, SqlState::AMBIGUOUS_FUNCTION];
     match crate::types::parse_text(ty, -1, name, ctx) {
-        Err(e) if missing.contains(&e.code) => Ok(Datum::Null),
+        // Before release 16, a number is a name here.
+        _ if name.parse::<u32>().is_ok() && ctx.session.release() < Release::Pg18 => Ok(Datum::Null),
+        Err(e) if missing.contains(&e.code) || e.code == SqlState::INVALID_NAME && ctx.session.release() >= Release::Pg18 => {
+            Ok(Datum::Null)
+        }
         found => found,
     }
 }
@@ -213,10 +225,7 @@ pub(super) const ENTRIES: &[Entry] = &[
         Ok(txt(c.catalog.role_name(id).unwrap_or_else(|| format!("unknown (OID={id})"))))
     }),
     s("pg_size_pretty", |_, x| Ok(txt(size_pretty(i8(&x[0])?)))),
-    s("to_regclass", |c, x| {
-        let path = c.session.search_path.clone();
-        Ok(c.catalog.relation_oid(text(&x[0])?, &path).map_or(Datum::Null, Datum::Oid))
-    }),
+    s("to_regclass", |c, x| Ok(relation_named(c, text(&x[0])?)?.map_or(Datum::Null, Datum::Oid))),
     s("to_regtype", |_, x| Ok(type_by_name(text(&x[0])?).map_or(Datum::Null, |t| Datum::Oid(t.0)))),
     s("to_regnamespace", |c, x| named_object(c, DataType::REGNAMESPACE, text(&x[0])?)),
     s("to_regcollation", |c, x| named_object(c, DataType(4191), text(&x[0])?)),
@@ -279,11 +288,11 @@ pub(super) const ASKED: &[Entry] = asked! {
     "pg_get_statisticsobjdef" "pg_get_statisticsobjdef", "pg_get_statisticsobjdef_expressions" "pg_get_statisticsobjdef_expressions",
     "pg_get_statisticsobjdef_columns" "pg_get_statisticsobjdef_columns", "pg_get_partition_constraintdef" "pg_get_partition_constraintdef",
     "pg_relation_is_publishable" "pg_relation_is_publishable", "pg_relation_filenode" "pg_relation_filenode", "pg_filenode_relation" "pg_filenode_relation",
+    "pg_identify_object_as_address" "pg_identify_object_as_address", "pg_get_object_address" "pg_get_object_address",
     "pg_describe_object" "pg_describe_object", "pg_identify_object" "pg_identify_object", "pg_relation_is_updatable" "pg_relation_is_updatable",
     "pg_column_is_updatable" "pg_column_is_updatable", "pg_sequence_parameters" "pg_sequence_parameters",
     "row_security_active" "row_security_active", "pg_is_in_recovery" "pg_is_in_recovery",
-    "pg_conf_load_time" "pg_conf_load_time", "pg_is_other_temp_schema" "pg_is_other_temp_schema", "pg_my_temp_schema" "pg_my_temp_schema",
-    "pg_stat_get_numscans" "pg_stat_get_numscans",
+    "pg_is_other_temp_schema" "pg_is_other_temp_schema", "pg_my_temp_schema" "pg_my_temp_schema",
     "pg_stat_get_live_tuples" "pg_stat_get_live_tuples", "pg_stat_get_dead_tuples" "pg_stat_get_dead_tuples",
     "has_table_privilege_name_name" "has_table_privilege", "has_table_privilege_name_id" "has_table_privilege", "has_table_privilege_id_name" "has_table_privilege",
     "has_table_privilege_id_id" "has_table_privilege", "has_table_privilege_name" "has_table_privilege", "has_table_privilege_id" "has_table_privilege",
@@ -364,8 +373,10 @@ pub(super) const EXECUTOR: &[Entry] = &[
     executor("pg_sleep"),
     executor("pg_sleep_for(interval)"),
     executor("pg_sleep_until(timestamptz)"),
-    executor("clock_timestamp"),
     executor("timeofday"),
+    executor("xid_age"),
+    executor("pg_conf_load_time"),
+    executor("clock_timestamp"),
     executor("pg_cancel_backend"),
     executor("pg_blocking_pids"),
     executor("pg_terminate_backend"),
@@ -397,7 +408,6 @@ pub(super) const EXECUTOR: &[Entry] = &[
     executor("pg_export_snapshot"),
     executor("pg_notify"),
     executor("pg_notification_queue_usage"),
-    executor("pg_blocking_pids"),
     executor("pg_stat_statements_reset"),
     executor("pg_stat_reset"),
     executor("pg_stat_reset_single_table_counters"),

@@ -71,7 +71,7 @@ fn initcap(s: &str) -> String {
 fn pad(s: &str, width: i32, fill: &str, left: bool) -> Result<Datum> {
     let width = width.max(0) as usize;
     // PostgreSQL allows for four bytes a character.
-    if width * 4 > VALUE_BYTES_MAX {
+    if width * 4 > VALUE_BYTES_MAX && !fill.is_empty() {
         check_length(width * 4)?;
     }
     let have = count(s) as usize;

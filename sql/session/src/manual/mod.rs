@@ -117,19 +117,14 @@ fn functions(out: &mut String) {
 const OWN_BEGINNINGS: &[&str] = &[
     "amvalidate",
     "binary_",
-    "bool",
     "brin_",
     "bt",
     "currtid",
     "cursor_to",
     "database_to",
-    "date_cmp",
-    "float",
     "fmgr_",
     "gin_",
     "hash",
-    "in_range",
-    "int",
     "json_populate",
     "json_to",
     "jsonb_hash",
@@ -138,23 +133,18 @@ const OWN_BEGINNINGS: &[&str] = &[
     "lo_",
     "loread",
     "lowrite",
-    "mxid_",
-    "nameconcat",
-    "oidvector",
     "pg_",
     "pgp_",
     "query_to",
-    "record_image",
     "satisfies",
     "schema_to",
     "table_to",
-    "timestamp",
     "void_",
     "xml",
     "xpath",
 ];
 /// The same for endings.
-const OWN_ENDINGS: &[&str] = &["typmodin", "_validator"];
+const OWN_ENDINGS: &[&str] = &["_validator"];
 
 fn is_for_users(name: &str) -> bool {
     !OWN_BEGINNINGS.iter().any(|part| name.starts_with(part)) && !OWN_ENDINGS.iter().any(|part| name.ends_with(part))

@@ -1,5 +1,6 @@
 //! The binder as DDL, COPY, foreign keys and the session's small needs use it.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use meridian_storage::key::INDEX_PREFIX_BYTES;
@@ -85,6 +86,7 @@ fn purpose(what: &str) -> Purpose {
         "CHECK" => Purpose::Check,
         "WHERE" => Purpose::Predicate,
         "USING" => Purpose::Other,
+        "TYPE" => Purpose::Transform,
         "PARTITION BY" => Purpose::PartitionKey,
         _ => Purpose::Generated,
     }
@@ -140,8 +142,8 @@ impl Analyzer for SessionAnalyzer {
     ) -> Result<String> {
         let lookup = self.lookup(catalog);
         let columns = table.and_then(|t| t.table()).map(stored::columns_of).unwrap_or_default();
-        let expr = &table.map_or_else(|| expr.clone_tree(), |t| unqualified(expr, &t.name));
         let purpose = purpose(what);
+        let expr = &table.map_or_else(|| Ok(expr.clone_tree()), |table| unqualified(expr, catalog, table, purpose))?;
         let expected = match purpose {
             Purpose::Check | Purpose::Predicate => None,
             _ => Some(("", expected, typmod)),
@@ -167,7 +169,7 @@ impl Analyzer for SessionAnalyzer {
     fn index_expression(&self, catalog: &CatalogSnapshot, table: &RelationDescriptor, expr: &ast::Expr) -> Result<IndexExpression> {
         let lookup = self.lookup(catalog);
         let columns = table.table().map(stored::columns_of).unwrap_or_default();
-        let expr = unqualified(expr, &table.name);
+        let expr = unqualified(expr, catalog, table, Purpose::Key)?;
         let bound = stored::bind_ast(&self.context(catalog, &lookup), &Source::new(""), &expr, &columns, Purpose::Key, None)?;
         let name = match &expr {
             ast::Expr::Function(function) if let Some(form) = JsonForm::of(&function.name) => Some(form.words().to_owned()),
@@ -230,19 +232,53 @@ impl Analyzer for SessionAnalyzer {
     }
 }
 
-/// An expression over one table, with its columns named alone: `t.a`, as some tools write it, is `a`.
-fn unqualified(expr: &ast::Expr, table: &str) -> ast::Expr {
+/// An expression over one table, with its columns named alone: `t.a`, `s.t.a` and `(t).a` are `a`.
+///
+/// # Errors
+/// `0A000` for the whole row, which a stored expression cannot name.
+fn unqualified(expr: &ast::Expr, catalog: &CatalogSnapshot, table: &RelationDescriptor, purpose: Purpose) -> Result<ast::Expr> {
+    let schema = catalog.schemas.get(&table.schema).map(|schema| schema.name.as_str());
+    let names_table = |parts: &[&ast::Ident]| match parts {
+        [name] => name.value == table.name,
+        [.., of, name] => name.value == table.name && schema.is_none_or(|own| own == of.value || of.value == "pg_temp"),
+        [] => false,
+    };
+    let has_column = |name: &str| table.table().is_some_and(|table| table.columns.iter().any(|column| column.name == name));
+    let is_row = |expr: &ast::Expr| match expr {
+        ast::Expr::Identifier(name) => names_table(&[name]) && !has_column(&name.value),
+        ast::Expr::QualifiedWildcard(name, _) => names_table(&name.0.iter().filter_map(|part| part.as_ident()).collect::<Vec<_>>()),
+        _ => false,
+    };
     let mut out = expr.clone_tree();
-    let _: std::ops::ControlFlow<()> = walk::visit_expressions_mut(&mut out, |e| {
-        if let ast::Expr::CompoundIdentifier(parts) = e
-            && let [.., owner, column] = &parts[..]
-            && owner.value == table
-        {
-            *e = ast::Expr::Identifier(column.clone());
+    let _: ControlFlow<()> = walk::visit_expressions_mut(&mut out, |e| {
+        match e {
+            ast::Expr::CompoundIdentifier(parts)
+                if let Some((column, owner)) = parts.split_last()
+                    && names_table(&owner.iter().collect::<Vec<_>>()) =>
+            {
+                *e = ast::Expr::Identifier(column.clone());
+            }
+            ast::Expr::CompoundFieldAccess { root, access_chain }
+                if let (ast::Expr::Nested(row), [ast::AccessExpr::Dot(column @ ast::Expr::Identifier(_))]) =
+                    (&**root, &access_chain[..])
+                    && is_row(row) =>
+            {
+                *e = column.clone_tree();
+            }
+            _ => {}
         }
-        std::ops::ControlFlow::Continue(())
+        ControlFlow::Continue(())
     });
-    out
+    let has_row = walk::visit_expressions(&out, |e| if is_row(e) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }).is_break();
+    match purpose {
+        Purpose::Generated if has_row => {
+            Err(SqlError::new(SqlState::INVALID_OBJECT_DEFINITION, "cannot use whole-row variable in column generation expression"))
+        }
+        Purpose::Check | Purpose::Key | Purpose::Predicate | Purpose::PartitionKey if has_row => {
+            Err(SqlError::unsupported("a whole-row reference in a constraint, an index or a partition key").hint("Name the columns."))
+        }
+        _ => Ok(out),
+    }
 }
 
 /// The value of an expression that needs neither rows nor the store.

@@ -346,7 +346,7 @@ impl ExecutorFunctions for SessionFunctions {
             call.check_function(function.name)?;
         }
         match (function.name, args) {
-            ("clock_timestamp", []) => Ok(Datum::TimestampTz(super::environment::clock_micros(&self.db))),
+            ("clock_timestamp" | "timeofday", []) => Ok(Datum::TimestampTz(super::environment::clock_micros(&self.db))),
             ("uuidv7", []) => Ok(self.uuids.generate(super::environment::clock_micros(&self.db), &mut self.uuid_rng)),
             ("uuidv7", [Datum::Interval(shift)]) => {
                 let zone = self.pending.get("timezone").cloned().flatten().or_else(|| self.settings.lock().get("timezone").ok());
@@ -354,19 +354,27 @@ impl ExecutorFunctions for SessionFunctions {
                 self.uuids.generate_shifted(now, shift, zone.as_deref().unwrap_or("UTC"), &mut self.uuid_rng)
             }
             ("system_user", []) => Ok(self.system_user.as_deref().map_or(Datum::Null, Datum::text)),
-            ("pg_sleep", [Datum::Float8(seconds)]) => {
+            ("pg_sleep" | "pg_sleep_for" | "pg_sleep_until", [how_long]) => {
+                let seconds = match how_long {
+                    Datum::Float8(seconds) => *seconds,
+                    Datum::Interval(span) => span.span() as f64 / 1e6,
+                    Datum::TimestampTz(end) => end.saturating_sub(super::environment::clock_micros(&self.db)) as f64 / 1e6,
+                    _ => 0.0,
+                };
                 let limit = Duration::try_from_secs_f64(seconds.max(0.0)).unwrap_or(Duration::from_secs(86_400 * 365));
                 self.show_wait(Some(("Timeout", "PgSleep")));
                 let slept = self.cancel.run(tokio::time::sleep(limit)).await;
                 self.show_wait(None);
                 slept.map(|()| Datum::Void)
             }
-            ("set_config", [Datum::Text(name), value, Datum::Bool(local)]) => Ok(self.set_config(name, value.as_str(), *local)),
+            ("set_config", [Datum::Text(name), value, local]) => Ok(self.set_config(name, value.as_str(), local.as_bool() == Some(true))),
+            ("set_config", _) => Err(SqlError::new(SqlState::NULL_VALUE_NOT_ALLOWED, "SET requires parameter name")),
             ("pg_notify", [channel, payload]) => {
                 self.notifications.notify(channel.as_str().unwrap_or_default(), payload.as_str().unwrap_or_default()).map(|()| Datum::Void)
             }
             ("pg_notification_queue_usage", []) => Ok(Datum::Float8(self.notifications.queue_usage())),
-            ("pg_postmaster_start_time", []) => Ok(Datum::TimestampTz(self.db.started)),
+            // A node reads its flags once, when it starts.
+            ("pg_postmaster_start_time" | "pg_conf_load_time", []) => Ok(Datum::TimestampTz(self.db.started)),
             ("pg_current_wal_lsn" | "pg_current_wal_flush_lsn" | "pg_current_wal_insert_lsn", []) => {
                 Box::pin(current_position(&self.db)).await.map(crate::system_catalog::lsn)
             }

@@ -176,7 +176,7 @@ fn tables(cx: &Cx<'_>, view: &str, report: &Report) -> Vec<Row> {
 
 fn indexes(cx: &Cx<'_>, view: &str, report: &Report) -> Vec<Row> {
     let mut rows = vec![];
-    for (relation, table) in cx.tables() {
+    for (relation, table) in cx.tables().filter(|(relation, _)| relation.partitioned.is_none()) {
         for index in shown_indexes(table) {
             let scans = counts_of(report, relation.id, TableAccess::Index(index.id));
             let mut row = row![relation.id, index.oid, cx.view.schema_name(relation.schema), &relation.name, &index.name];

@@ -78,9 +78,8 @@ pub(crate) fn index_definition(
     pretty: bool,
 ) -> Option<String> {
     if column != 0 {
-        let position = usize::try_from(column).ok()?.checked_sub(1)?;
-        let id = index.keys.iter().map(|k| k.column).chain(index.included()).nth(position)?;
-        return Some(key_text(view, table, id, pretty));
+        let found = index.keys.iter().map(|k| k.column).chain(index.included()).zip(1..).find(|(_, position)| *position == column);
+        return Some(found.map(|(id, _)| key_text(view, table, id, pretty)).unwrap_or_default());
     }
     let class = Class::Relation(relation);
     let name = if pretty && view.is_visible(&class, relation.id) { quote_ident(&relation.name) } else { view.qualified_name(&class) };

@@ -145,9 +145,10 @@ impl Dependencies<'_> {
 
     /// The users' types that a stored expression names.
     fn uses_types_in(&mut self, from: Object, text: &str) {
-        let view = self.view;
-        let named = dependency::of_definition(text).into_iter().filter_map(|oid| view.catalog.types.get(&oid));
-        named.filter(|ty| references::mentions(text, ty.ty)).for_each(|ty| self.add(from, of_type(ty.ty), NORMAL));
+        let catalog = &self.view.catalog;
+        let is_type = |oid: &Oid| catalog.types.contains_key(oid) || catalog.relations.contains_key(oid);
+        let named = dependency::of_definition(text).into_iter().filter(is_type).map(DataType);
+        named.filter(|ty| references::mentions(text, *ty)).for_each(|ty| self.add(from, of_type(ty), NORMAL));
     }
 
     /// The routines that a stored definition calls.
@@ -261,6 +262,12 @@ impl Dependencies<'_> {
             self.uses_types_in(this, text);
             self.uses_relations_in(this, text);
         }
+        if let (Some(partitioned), Some(table)) = (&relation.partitioned, relation.table()) {
+            for text in partitioned.division.columns(table).into_iter().filter_map(|key| key.generated.as_deref()) {
+                self.uses_types_in(this, text);
+                self.uses_relations_in(this, text);
+            }
+        }
         relation.triggers.list.iter().for_each(|trigger| self.trigger(relation, trigger));
         for statistics in &relation.statistics {
             let object = Object("pg_statistic_ext", statistics.id, 0);
@@ -273,8 +280,7 @@ impl Dependencies<'_> {
                     // An identity column's sequence cannot be dropped on its own.
                     let owner = self.view.catalog.relations.get(&table);
                     let number = owner.map_or(number, |owner| owner.attnum(number));
-                    let identity = owner.and_then(|owner| self.view.shown(owner).table()?.column(number)?.identity);
-                    self.add(this, column(table, number), if identity.is_some() { INTERNAL } else { AUTOMATIC });
+                    self.add(this, column(table, number), if self.view.is_identity_sequence(relation) { INTERNAL } else { AUTOMATIC });
                 }
                 return;
             }
@@ -285,7 +291,9 @@ impl Dependencies<'_> {
                 constraints(table).for_each(|each| self.constraint(relation, table, each));
             }
         }
-        self.add(of_type(DataType(relation.id)), this, INTERNAL);
+        let row_type = DataType(relation.id);
+        self.add(of_type(row_type), this, INTERNAL);
+        row_type.array_type().into_iter().for_each(|array| self.add(of_type(array), of_type(row_type), INTERNAL));
         shown_columns(relation).iter().for_each(|each| self.column(relation.id, each));
     }
 
@@ -318,9 +326,20 @@ impl Dependencies<'_> {
     fn query(&mut self, relation: &RelationDescriptor, query: &str, reads: &[Oid]) {
         let rule = Object("pg_rewrite", relation.id, 0);
         self.add(rule, class(relation.id), INTERNAL);
-        reads.iter().for_each(|on| self.add(rule, class(*on), NORMAL));
+        // `reads` also has what the views below this one read. A definition of an earlier release may name its relations otherwise.
+        let named: BTreeSet<Oid> = pinned::relations(Definition::Query, query).into_iter().map(|read| read.oid).collect();
+        let direct = if named.is_empty() { reads.iter().copied().collect() } else { named };
+        self.uses_columns(rule, direct, view_usage::columns(self.view, query));
         self.uses_relations_in(rule, query);
         view_usage::grouping_keys(self.view, query, reads).into_iter().for_each(|key| self.add(rule, constraint(key), NORMAL));
+    }
+
+    /// An object depends on the columns that it names, and on a relation as a whole if it names none of its columns.
+    fn uses_columns(&mut self, from: Object, relations: BTreeSet<Oid>, mut columns: Vec<(Oid, u32)>) {
+        columns.retain(|(relation, _)| relations.contains(relation));
+        let wholes = relations.into_iter().filter(|relation| columns.iter().all(|(of, _)| of != relation));
+        let used: BTreeSet<(Oid, u32)> = wholes.map(|relation| (relation, 0)).chain(columns.iter().copied()).collect();
+        used.into_iter().for_each(|(relation, number)| self.add(from, column(relation, number), NORMAL));
     }
 
     fn column(&mut self, relation: Oid, descriptor: &ColumnDescriptor) {

@@ -68,10 +68,7 @@ pub(super) fn shown_name(view: &View, method: Option<&str>, name: &str) -> Strin
 
 /// `pg_describe_object` of an access method, or of an operator class or family; `table` says which.
 pub(super) fn describe(view: &View, table: &str, oid: Oid) -> Option<String> {
-    let find = |table: &str, oid: Oid| {
-        let mut all = super::fixed::rows(table).unwrap_or(&[]).iter().cloned().chain(rows(table, view));
-        all.find(|row| row.first().and_then(Datum::as_oid) == Some(oid))
-    };
+    let find = |table: &str, oid: Oid| row_of(view, table, oid);
     let method = |oid: Oid| Some(format!("access method {}", find("pg_am", oid)?.get(1)?.as_str()?));
     if table == "pg_am" {
         return method(oid);
@@ -79,6 +76,21 @@ pub(super) fn describe(view: &View, table: &str, oid: Oid) -> Option<String> {
     let row = find(table, oid)?;
     let name = view.name_in(row.get(3)?.as_oid()?, row.get(2)?.as_str()?);
     Some(format!("operator {} {name} for {}", if table == "pg_opclass" { "class" } else { "family" }, method(row.get(1)?.as_oid()?)?))
+}
+
+fn all_rows(view: &View, table: &str) -> impl Iterator<Item = Row> {
+    super::fixed::rows(table).unwrap_or(&[]).iter().cloned().chain(rows(table, view))
+}
+
+/// A row of `pg_am`, `pg_opclass` or `pg_opfamily`.
+pub(super) fn row_of(view: &View, table: &str, oid: Oid) -> Option<Row> {
+    all_rows(view, table).find(|row| row.first().and_then(Datum::as_oid) == Some(oid))
+}
+
+/// The objects of one of these tables that have a name.
+pub(super) fn oids_named(view: &View, table: &str, name: &str) -> Vec<Oid> {
+    let named = all_rows(view, table).filter(|row| row.iter().any(|cell| cell.as_str() == Some(name)));
+    named.filter_map(|row| row.first()?.as_oid()).collect()
 }
 
 /// The access method, classes and families of an extension, each by its system table and OID.

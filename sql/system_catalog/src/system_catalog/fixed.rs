@@ -120,6 +120,23 @@ pub(crate) struct ProcRow {
     pub arguments: Option<String>,
 }
 
+impl ProcRow {
+    pub(crate) fn is_aggregate(&self) -> bool {
+        self.cells.get(4) == Some(&Datum::Char(b'a'))
+    }
+
+    /// Whether only the server can call it: SQL has no value of the type `internal`.
+    fn is_internal(&self) -> bool {
+        matches!(self.cells.get(12), Some(Datum::Array(types)) if types.elements.contains(&Datum::Oid(DataType::INTERNAL.0)))
+    }
+}
+
+/// The rows of `pg_get_catalog_foreign_keys()`.
+pub(crate) fn foreign_keys() -> Vec<Row> {
+    use DataType as T;
+    read(include_str!("data/foreign_keys.txt"), &[T::OID, T::TEXT_ARRAY, T::OID, T::TEXT_ARRAY, T::BOOL, T::BOOL])
+}
+
 /// What is between `proname` and the argument text in `pg_proc.txt`.
 const PROC_CELLS: [DataType; 17] = [
     DataType::FLOAT4,
@@ -158,13 +175,13 @@ fn all_procs() -> &'static BTreeMap<Oid, ProcRow> {
     &PROCS
 }
 
-/// Every function that Meridian has, and those that belong to a type's input and output.
+/// Every function that Meridian has, and those that other catalogs refer to: of types, aggregates, operators and access methods.
 pub(crate) fn procs() -> &'static BTreeMap<Oid, &'static ProcRow> {
     static SHOWN: LazyLock<BTreeMap<Oid, &'static ProcRow>> = LazyLock::new(|| {
         // `typinput` to `typmodout` of every type.
         let of_type = |r: &'static Row| r.get(11..17).unwrap_or(&[]).iter().filter_map(Datum::as_oid);
         let of_types: BTreeSet<Oid> = types().iter().flat_map(of_type).collect();
-        let there = |p: &&ProcRow| crate::functions::function_by_oid(p.oid).is_some() || of_types.contains(&p.oid);
+        let there = |p: &&ProcRow| crate::functions::function_by_oid(p.oid).is_some() || of_types.contains(&p.oid) || p.is_internal();
         all_procs().values().filter(there).map(|p| (p.oid, p)).collect()
     });
     &SHOWN

@@ -68,6 +68,27 @@ impl CatalogObject {
         row![self.address.0, self.address.1, self.address.2 as i32, tag, self.kind, schema, &self.identity, false, ()]
     }
 
+    /// The result of `pg_identify_object`.
+    pub(super) fn identity_row(&self) -> Row {
+        let schema = self.schema.as_deref().filter(|_| !matches!(self.class, "pg_attrdef" | "pg_policy" | "pg_rewrite" | "pg_trigger"));
+        let is_column = self.class == "pg_attribute";
+        let name = if is_column { self.names.iter().nth_back(1) } else { self.has_name.then_some(&self.own_name) };
+        row![self.kind, schema.map(quote_ident), name.map(|name| quote_ident(name)), &self.identity]
+    }
+
+    /// The result of `pg_identify_object_as_address`.
+    pub(super) fn address_row(&self) -> Row {
+        row![self.kind, array(DataType::TEXT, &self.names), array(DataType::TEXT, &self.arguments)]
+    }
+
+    pub(super) fn has_address(&self, names: &[String], arguments: &[String]) -> bool {
+        self.names == names && self.arguments == arguments
+    }
+
+    pub(super) fn identity(&self) -> &str {
+        &self.identity
+    }
+
     /// The row of a command that changes privileges.
     pub fn privileges_row(tag: &str, kind: &str) -> Row {
         row![(), (), (), tag, kind, (), (), false, ()]
@@ -83,17 +104,59 @@ impl CatalogObject {
     }
 
     /// An object that is in no schema.
-    fn new(class: &'static str, oid: Oid, kind: &'static str, name: &str) -> CatalogObject {
+    pub(super) fn new(class: &'static str, oid: Oid, kind: &'static str, name: &str) -> CatalogObject {
         let address = (fixed::relation_named(class).map_or(0, |table| table.oid), oid, 0);
         let (own_name, identity, names) = (name.to_owned(), quote_ident(name), vec![name.to_owned()]);
         CatalogObject { class, address, kind, own_name, holder: oid, age: (oid, 0), has_name: true, identity, names, ..Default::default() }
     }
 
-    fn in_schema(mut self, view: &View, schema: Oid) -> CatalogObject {
+    pub(super) fn in_schema(mut self, view: &View, schema: Oid) -> CatalogObject {
         let schema = schema_name(view, schema);
         self.identity = format!("{}.{}", quote_ident(&schema), self.identity);
         self.names.insert(0, schema.clone());
         CatalogObject { schema: Some(schema), ..self }
+    }
+
+    pub(super) fn of_type(view: &View, ty: DataType) -> CatalogObject {
+        let (schema, name) = view.type_place(ty).unwrap_or_default();
+        let identity = qualified_type(view, ty);
+        CatalogObject {
+            names: vec![identity.clone()],
+            identity,
+            ..CatalogObject::new("pg_type", ty.0, "type", &name).in_schema(view, schema)
+        }
+    }
+
+    /// A routine with the types of its arguments.
+    pub(super) fn taking(self, view: &View, types: impl IntoIterator<Item = DataType>) -> CatalogObject {
+        let arguments: Vec<String> = types.into_iter().map(|ty| qualified_type(view, ty)).collect();
+        CatalogObject { identity: format!("{}({})", self.identity, arguments.join(",")), arguments, has_name: false, ..self }
+    }
+
+    pub(super) fn of_operator(self, view: &View, schema: Oid, left: Option<DataType>, right: DataType) -> CatalogObject {
+        let name = |ty: DataType| qualified_type(view, ty);
+        let operands = format!("{},{}", left.map_or_else(|| "NONE".to_owned(), name), name(right));
+        let identity = format!("{}.{}({operands})", quote_ident(&schema_name(view, schema)), self.own_name);
+        CatalogObject {
+            identity,
+            arguments: left.into_iter().chain([right]).map(name).collect(),
+            has_name: false,
+            ..self.in_schema(view, schema)
+        }
+    }
+
+    /// An operator class or family with its access method.
+    pub(super) fn of_method(mut self, method: &str) -> CatalogObject {
+        self.names.insert(0, method.to_owned());
+        CatalogObject { identity: format!("{} USING {}", self.identity, quote_ident(method)), ..self }
+    }
+
+    /// What makes this table or schema a member of a publication.
+    pub(super) fn membership(self, class: &'static str, oid: Oid, kind: &'static str, publication: &str) -> CatalogObject {
+        let member = if self.schema.is_some() { &self.identity } else { &self.own_name };
+        let (identity, arguments) = (format!("{member} in publication {publication}"), vec![publication.to_owned()]);
+        let own = CatalogObject::new(class, oid, kind, publication);
+        CatalogObject { identity, names: self.names, arguments, holder: self.holder, has_name: false, ..own }
     }
 
     fn owned_by(self, role: Oid) -> CatalogObject {
@@ -111,7 +174,7 @@ impl CatalogObject {
         CatalogObject { schema: self.schema.clone(), has_name: false, identity, names, ..Self::new(class, oid, kind, name) }.within(self)
     }
 
-    fn column(&self, number: u32, name: &str) -> CatalogObject {
+    pub(super) fn column(&self, number: u32, name: &str) -> CatalogObject {
         let kind = match self.kind {
             "view" => "view column",
             "materialized view" => "materialized view column",
@@ -131,7 +194,7 @@ fn schema_name(view: &View, schema: Oid) -> String {
 }
 
 /// The name of a type with its schema, unless the grammar has a keyword for it.
-fn qualified_type(view: &View, ty: DataType) -> String {
+pub(super) fn qualified_type(view: &View, ty: DataType) -> String {
     const KEYWORDS: &str = "bit bool bpchar float4 float8 int2 int4 int8 interval numeric time timestamp timestamptz timetz varbit varchar";
     if let Some(element) = ty.element().filter(|element| element.array_type() == Some(ty)) {
         return format!("{}[]", qualified_type(view, element));
@@ -168,13 +231,7 @@ struct Inventory<'v> {
 
 impl Inventory<'_> {
     fn type_object(&self, ty: DataType) -> CatalogObject {
-        let (schema, name) = self.view.type_place(ty).unwrap_or_default();
-        let identity = qualified_type(self.view, ty);
-        CatalogObject {
-            names: vec![identity.clone()],
-            identity,
-            ..CatalogObject::new("pg_type", ty.0, "type", &name).in_schema(self.view, schema)
-        }
+        CatalogObject::of_type(self.view, ty)
     }
 
     /// Adds a type and its array type.
@@ -293,9 +350,8 @@ impl Inventory<'_> {
 
     fn routine(&mut self, routine: &Routine) {
         let object = CatalogObject::new("pg_proc", routine.id, routine.kind.word(), &routine.name).in_schema(self.view, routine.schema);
-        let arguments: Vec<String> = routine.inputs().map(|input| qualified_type(self.view, input.ty)).collect();
-        let (identity, age) = (format!("{}({})", object.identity, arguments.join(",")), (routine.id - routine::FIRST_OID, 0));
-        self.objects.push(CatalogObject { identity, arguments, age, has_name: false, ..object.owned_by(routine.owner) });
+        let object = object.taking(self.view, routine.inputs().map(|input| input.ty)).owned_by(routine.owner);
+        self.objects.push(CatalogObject { age: (routine.id - routine::FIRST_OID, 0), ..object });
     }
 
     fn database(&mut self, database: &DatabaseDescriptor) {
@@ -319,12 +375,7 @@ impl Inventory<'_> {
                 let (from, to) = (name(cast.from), name(cast.to));
                 CatalogObject { identity: format!("({from} AS {to})"), names: vec![from], arguments: vec![to], has_name: false, ..object }
             }
-            ObjectBody::Operator(operator) => {
-                let (schema, left) = (quote_ident(&schema_name(view, own.schema)), operator.left.map_or_else(|| "NONE".to_owned(), name));
-                let identity = format!("{schema}.{}({left},{})", own.name, name(operator.right));
-                let arguments = operator.operands().into_iter().map(name).collect();
-                CatalogObject { identity, arguments, has_name: false, ..object.in_schema(view, own.schema).owned_by(own.owner) }
-            }
+            ObjectBody::Operator(operator) => object.of_operator(view, own.schema, operator.left, operator.right).owned_by(own.owner),
             _ => object.in_schema(view, own.schema).owned_by(own.owner),
         });
     }

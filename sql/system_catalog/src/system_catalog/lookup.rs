@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::attributes::default_oid;
+use super::addresses;
 use super::definitions;
 use super::extended;
 use super::extension_classes;
@@ -156,6 +156,7 @@ impl CatalogLookup for Lookup {
             .ask_routines(name, args)
             .or_else(|| self.view.ask_user_objects(name, args))
             .or_else(|| self.view.ask_partitions(name, oid()))
+            .or_else(|| addresses::ask(&self.view, name, args))
         {
             return Some(answer);
         }
@@ -259,7 +260,13 @@ impl CatalogLookup for Lookup {
                 let storage = args.get(1).and_then(Datum::as_oid);
                 Ok(self.view.tables().find(|(_, t)| Some(t.storage_id) == storage).map_or(Datum::Null, |(r, _)| Datum::Oid(r.id)))
             }
-            "pg_describe_object" => maybe(self.describe(oid(), args.get(1).and_then(Datum::as_oid).unwrap_or(0), number(args, 2))),
+            "pg_describe_object" => {
+                let (object, column) = (args.get(1).and_then(Datum::as_oid).unwrap_or(0), number(args, 2));
+                maybe(self.describe(oid(), object, column).or_else(|| addresses::describe(&self.view, (oid(), object, column as u32))))
+            }
+            "pg_get_catalog_foreign_keys" => {
+                Ok(Datum::Record(fixed::foreign_keys().into_iter().map(|row| Datum::Record(row.into())).collect()))
+            }
             "pg_relation_is_updatable" => Ok(Datum::Int4(self.view.changes(oid()).0 | self.by_triggers(oid(), args.get(1)).0)),
             "pg_column_is_updatable" => {
                 let by_triggers = number(args, 1) > 0 && self.by_triggers(oid(), args.get(2)).updatable();
@@ -269,7 +276,7 @@ impl CatalogLookup for Lookup {
             "brin_summarize_new_values" | "brin_summarize_range" | "brin_desummarize_range" | "gin_clean_pending_list" => {
                 self.index_upkeep(name, oid(), number(args, 1))
             }
-            "row_security_active" => Ok(Datum::Bool(privileges::is_secured(&self.for_privileges(), args.first()))),
+            "row_security_active" => privileges::is_secured(&self.for_privileges(), args.first()?).map(Datum::Bool),
             "pg_is_in_recovery" | "pg_is_other_temp_schema" => Ok(Datum::Bool(false)),
             "pg_my_temp_schema" => Ok(Datum::Oid(self.view.catalog.temporary().schema().map_or(0, |schema| schema.id))),
             "pg_stat_get_live_tuples" => Ok(Datum::Int8(self.rows(oid()))),
@@ -478,11 +485,11 @@ impl Lookup {
                     Class::System(r) => r.columns.get(usize::try_from(column).ok()?.checked_sub(1)?)?.0.to_owned(),
                     Class::Index(..) => return None,
                 };
-                Some(format!("column {} of {name}", quote_ident(&column_name)))
+                Some(format!("column {column_name} of {name}"))
             }
-            "pg_namespace" => Some(format!("schema {}", quote_ident(self.view.schema_name(oid)?))),
-            "pg_authid" => Some(format!("role {}", quote_ident(self.view.role_name(oid)?))),
-            "pg_database" => Some(format!("database {}", quote_ident(&self.view.catalog.databases.get(&oid)?.name))),
+            "pg_namespace" => Some(format!("schema {}", self.view.schema_name(oid)?)),
+            "pg_authid" => Some(format!("role {}", self.view.role_name(oid)?)),
+            "pg_database" => Some(format!("database {}", self.view.catalog.databases.get(&oid)?.name)),
             "pg_type" => Some(format!("type {}", DataType(oid).info().map(|_| DataType(oid).name())?)),
             "pg_proc" => {
                 let own = self.view.routine(oid).map(|routine| self.view.routine_signature(routine));
@@ -490,19 +497,18 @@ impl Lookup {
             }
             "pg_operator" => Some(format!("operator {}", registry_out("regoperatorout", oid)?)),
             "pg_attrdef" => {
-                let (r, t) = self.view.tables().find(|(r, t)| t.columns.iter().any(|c| default_oid(r.id, c.id) == oid))?;
-                let column = t.columns.iter().find(|c| default_oid(r.id, c.id) == oid)?;
-                Some(format!("default value for column {} of table {}", quote_ident(&column.name), self.view.shown_name(r.id)?))
+                let (table_class, table, column) = addresses::find(&self.view, (class, oid, 0))?.part_of?;
+                Some(format!("default value for {}", self.describe(table_class, table, column.into())?))
             }
             "pg_extension" => Some(format!("extension {}", self.view.extensions().find(|e| e.id == oid)?.name)),
             "pg_collation" => Some(format!("collation {}", collation::shown_name(&self.collation_named(oid)?))),
             "pg_am" | "pg_opclass" | "pg_opfamily" => extension_classes::describe(&self.view, fixed::relation_by_oid(class)?.name, oid),
             "pg_trigger" => super::triggers::describe(&self.view, oid),
             "pg_event_trigger" => Some(format!("event trigger {}", self.view.event_trigger(oid)?.name)),
-            "pg_rewrite" => Some(format!("rule _RETURN on view {}", self.view.shown_name(oid)?)),
+            "pg_rewrite" => Some(format!("rule _RETURN on {}", self.describe(fixed::relation_named("pg_class")?.oid, oid, 0)?)),
             "pg_constraint" => {
                 let (r, _, c): (_, _, Constraint<'_>) = self.view.constraint(oid)?;
-                Some(format!("constraint {} on table {}", quote_ident(c.name()), self.view.shown_name(r.id)?))
+                Some(format!("constraint {} on table {}", c.name(), self.view.shown_name(r.id)?))
             }
             _ => None,
         }
@@ -554,7 +560,7 @@ fn registry_in(which: &str, text: &str) -> Option<Result<Datum>> {
     }
 }
 
-fn proc_arguments(oid: Oid) -> Option<Vec<DataType>> {
+pub(super) fn proc_arguments(oid: Oid) -> Option<Vec<DataType>> {
     if let Some(def) = function_by_oid(oid) {
         return Some(def.args.to_vec());
     }

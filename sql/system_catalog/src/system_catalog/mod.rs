@@ -19,6 +19,7 @@
 //!   acl policies        access control lists, and what the session's role may see; row security
 //!   triggers            pg_trigger, and the definitions of triggers
 //!   event_triggers identities object_changes   pg_event_trigger, and the objects that those triggers are told of
+//!   addresses           pg_identify_object and its relatives
 //!   replication         publications, subscriptions and slots
 //!   gathered            what ANALYZE has found out about columns
 //!   report cumulative   counters of statements, databases and tables from all nodes; their views
@@ -35,6 +36,7 @@
 
 mod acl;
 mod activity;
+mod addresses;
 mod asked;
 mod attributes;
 pub(crate) mod build_config;

@@ -51,17 +51,19 @@ pub(crate) fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
         "pg_tablespace" => {
             vec![row![DEFAULT_TABLESPACE, "pg_default", ROOT_ROLE_OID, (), ()], row![1664_u32, "pg_global", ROOT_ROLE_OID, (), ()]]
         }
-        "pg_language" => vec![
-            row![12_u32, "internal", ROOT_ROLE_OID, false, false, 0_u32, 0_u32, 0_u32, ()],
-            row![super::routines::SQL_LANGUAGE, "sql", ROOT_ROLE_OID, false, true, 0_u32, 0_u32, 0_u32, ()],
-            row![super::routines::PLPGSQL_LANGUAGE, "plpgsql", ROOT_ROLE_OID, true, true, 0_u32, 0_u32, 0_u32, ()],
-        ],
+        "pg_language" => LANGUAGES
+            .map(|(oid, name)| row![oid, name, ROOT_ROLE_OID, name == "plpgsql", name != "internal", 0_u32, 0_u32, 0_u32, ()])
+            .to_vec(),
         "pg_collation" => collations(cx),
         "pg_timezone_names" => timezone_names(cx.extras.now_micros()),
         "pg_timezone_abbrevs" => timezone_abbreviations(),
         _ => return None,
     })
 }
+
+/// The languages of routines, by OID.
+pub(super) const LANGUAGES: [(Oid, &str); 3] =
+    [(12, "internal"), (super::routines::SQL_LANGUAGE, "sql"), (super::routines::PLPGSQL_LANGUAGE, "plpgsql")];
 
 /// Everybody may look into the schemas of the system.
 fn system_schema_items() -> Vec<AclItem> {

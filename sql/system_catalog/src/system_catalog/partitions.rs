@@ -233,6 +233,11 @@ fn pg_partitioned_table(cx: &Cx<'_>) -> Vec<Row> {
             let chosen = division.classes.get(&place).and_then(|name| class_oid(method, name));
             chosen.unwrap_or_else(|| default_class(method, column.ty))
         };
+        let collation = |(place, column): (u32, &&ColumnDescriptor)| {
+            let named = division.collations.get(&place).or(column.collation.as_ref());
+            let named = named.and_then(|name| crate::catalog::collation::oid(&cx.view.catalog, cx.view.database, name));
+            named.unwrap_or_else(|| column.ty.info().map_or(0, |info| info.collation))
+        };
         let expressions: Vec<String> = key.iter().filter(|c| c.index_expression).map(|c| key_text(&cx.view, table, c.id, false)).collect();
         Some(row![
             relation.id,
@@ -242,7 +247,7 @@ fn pg_partitioned_table(cx: &Cx<'_>) -> Vec<Row> {
             // Expressions have no number.
             vector(DataType::INT2, key.iter().map(|c| if c.index_expression { 0 } else { c.id as i16 })),
             vector(DataType::OID, (0..).zip(&key).map(class)),
-            vector(DataType::OID, key.iter().map(|c| c.ty.info().map_or(0, |i| i.collation))),
+            vector(DataType::OID, (0..).zip(&key).map(collation)),
             (!expressions.is_empty()).then(|| expressions.join(", "))
         ])
     };

@@ -79,10 +79,11 @@ pub(crate) fn ask(lookup: &Lookup, function: &str, args: &[Datum]) -> Result<Dat
     if function == "pg_has_role" {
         return has_role(&rights.members, rights.role, role(lookup, Some(object))?, privilege);
     }
-    let asked = parse(kind(function), privilege)?;
+    let asked = parse(kind(function), privilege);
     let answer = match function {
         "has_table_privilege" | "has_sequence_privilege" | "has_column_privilege" | "has_any_column_privilege" => {
-            let Some(class) = class_of(lookup, object)? else { return Ok(Datum::Null) };
+            let (class, asked) = (class_of(lookup, object)?, asked?);
+            let Some(class) = class else { return Ok(Datum::Null) };
             match function {
                 "has_column_privilege" => match column(&class, rest.get(1))? {
                     Some(column) => on_columns(&rights, &class, asked, Some(column)),
@@ -98,21 +99,18 @@ pub(crate) fn ask(lookup: &Lookup, function: &str, args: &[Datum]) -> Result<Dat
                 _ => on_class(&rights, &class, asked),
             }
         }
-        _ => match items(lookup, &rights, function, object)? {
-            Some((items, owner)) => by_list(&rights, &items, owner, asked) || by_role(&rights, function, object, asked),
-            None => return Ok(Datum::Null),
+        _ => match (items(lookup, &rights, function, object)?, asked?) {
+            (Some((items, owner)), asked) => by_list(&rights, &items, owner, asked) || by_role(&rights, function, object, asked),
+            (None, _) => return Ok(Datum::Null),
         },
     };
     Ok(Datum::Bool(answer))
 }
 
 /// Whether the policies of a table count for the session's role.
-pub(crate) fn is_secured(lookup: &Lookup, object: Option<&Datum>) -> bool {
+pub(crate) fn is_secured(lookup: &Lookup, object: &Datum) -> Result<bool> {
     let rights = rights(lookup, role(lookup, None).unwrap_or(PUBLIC));
-    match object.map(|object| class_of(lookup, object)) {
-        Some(Ok(Some(Class::Relation(r)))) => matches!(policy::is_secured(r, &rights, true), Ok(true)),
-        _ => false,
-    }
+    Ok(matches!(class_of(lookup, object)?, Some(Class::Relation(r)) if matches!(policy::is_secured(r, &rights, true), Ok(true))))
 }
 
 fn has_role(members: &Members<'_>, member: Oid, role: Oid, text: &str) -> Result<Datum> {
@@ -148,6 +146,7 @@ fn role(lookup: &Lookup, which: Option<&Datum>) -> Result<Oid> {
 
 fn class_of<'a>(lookup: &'a Lookup, object: &Datum) -> Result<Option<Class<'a>>> {
     match object {
+        Datum::Text(name) if super::view::split_name(name).is_none() => Err(SqlError::new(SqlState::INVALID_NAME, "invalid name syntax")),
         Datum::Text(name) => {
             let found = lookup.view.find(name).and_then(|oid| lookup.view.class(oid));
             found.map(Some).ok_or_else(|| missing(SqlState::UNDEFINED_TABLE, "relation", name))

@@ -140,6 +140,11 @@ impl Objects for View {
         &self.catalog
     }
 
+    fn has_routine_named(&self, name: &str) -> bool {
+        let mut schemas = self.search_path.iter().filter_map(|schema| self.catalog.schema_named(self.database, schema));
+        schemas.any(|schema| self.catalog.routines_named(schema, name).into_iter().next().is_some())
+    }
+
     fn object_text(&self, value: &Datum, ty: DataType) -> String {
         let session = SessionView { search_path: self.search_path.clone(), ..self.output().clone() };
         let lookup = Lookup::new(self.catalog.clone(), self.database).for_session(&session);

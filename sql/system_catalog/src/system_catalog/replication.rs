@@ -6,6 +6,7 @@ use meridian_sql_catalog::row_filter;
 
 use super::Cx;
 use super::cells::{Cell, Row, array, row, vector};
+use super::identities::CatalogObject;
 use super::view::View;
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
 use crate::catalog::replication::state::{SlotStatus, SubscriptionStatus};
@@ -58,6 +59,28 @@ fn attnums(relation: &RelationDescriptor, list: Option<&Vec<u32>>) -> Option<Dat
 }
 
 impl View {
+    /// The database's publications with their members, and its subscriptions.
+    pub(super) fn replication_objects(&self) -> Vec<CatalogObject> {
+        let all = Definitions::in_database(&self.catalog, self.database);
+        let subscriptions = all.subscriptions.iter();
+        let mut objects: Vec<_> =
+            subscriptions.map(|own| CatalogObject::new("pg_subscription", own.id, "subscription", &own.name)).collect();
+        for publication in &all.publications {
+            let Publication { id, name, .. } = publication;
+            objects.push(CatalogObject::new("pg_publication", *id, "publication", name));
+            for table in publication.tables.keys().filter_map(|table| self.catalog.relations.get(table)) {
+                let member = CatalogObject::new("pg_class", table.id, "table", &table.name).in_schema(self, table.schema);
+                objects.push(member.membership("pg_publication_rel", member_oid(publication, table.id), "publication relation", name));
+            }
+            for schema in publication.schemas.iter().filter_map(|schema| self.catalog.schemas.get(schema)) {
+                let (member, oid) =
+                    (CatalogObject::new("pg_namespace", schema.id, "schema", &schema.name), member_oid(publication, schema.id));
+                objects.push(member.membership("pg_publication_namespace", oid, "publication namespace", name));
+            }
+        }
+        objects
+    }
+
     fn publication_rows(&self, table: &str, publication: &Publication) -> Result<Vec<Row>> {
         let Publication { id, name, operations: of, .. } = publication;
         Ok(match table {

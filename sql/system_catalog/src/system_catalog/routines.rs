@@ -125,7 +125,7 @@ impl View {
         if text == "NULL" && !parameter.ty.is_pseudo() {
             return Some(format!("NULL::{}", crate::types::format_typed(parameter.ty.base(), crate::types::NO_TYPMOD)));
         }
-        Some(self.print(&[], true, |printer| printer.expression(text)))
+        Some(self.print(&[], false, |printer| printer.expression(text)))
     }
 
     fn arguments(&self, routine: &Routine, with_defaults: bool) -> String {

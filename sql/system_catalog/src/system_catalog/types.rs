@@ -1,5 +1,6 @@
 //! Built-in objects: `pg_type`, `pg_proc`, `pg_operator`, `pg_aggregate`. Only types can be users' own.
 
+use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use super::Cx;
@@ -19,6 +20,8 @@ pub(crate) fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
         "pg_type" => Some(
             fixed::types()
                 .iter()
+                // Both kinds of row begin with the OID and the name.
+                .filter(|fixed| cx.conditions.iter().all(|asked| asked.column > 1 || super::is_asked(fixed, std::slice::from_ref(asked))))
                 .map(type_row)
                 .chain(extension_types(cx))
                 .chain(row_types::rows(cx))
@@ -48,7 +51,9 @@ fn type_row(fixed: &Row) -> Row {
 
 /// Types that PostgreSQL has in extensions and Meridian has built in.
 fn extension_types(cx: &Cx<'_>) -> impl Iterator<Item = Row> {
-    let known = |oid: Oid| fixed::types().iter().any(|row| row.first().and_then(Datum::as_oid) == Some(oid));
+    static OF_POSTGRESQL: LazyLock<BTreeSet<Oid>> =
+        LazyLock::new(|| fixed::types().iter().filter_map(|row| row.first()?.as_oid()).collect());
+    let known = |oid: Oid| OF_POSTGRESQL.contains(&oid);
     let exists = |ty: DataType| !ty.needs_extension() || ty.extension().is_some_and(|name| cx.view.extension(name).is_some());
     crate::types::data_type::all_types().filter(move |info| !known(info.ty.0) && exists(info.ty)).map(|info| {
         let [input, output, receive, send] = if info.element == 0 { [0_u32; 4] } else { [750, 751, 2400, 2401] };

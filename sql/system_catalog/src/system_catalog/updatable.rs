@@ -40,7 +40,7 @@ impl View {
     pub(crate) fn changes(&self, oid: Oid) -> Changes {
         Changes(match self.writable_columns(oid) {
             None => 0,
-            Some(columns) if columns.is_empty() => DELETE,
+            Some(columns) if columns.is_empty() && self.catalog.relations.get(&oid).is_some_and(|r| r.table().is_none()) => DELETE,
             Some(_) => UPDATE | INSERT | DELETE,
         })
     }

@@ -459,7 +459,7 @@ fn with_value_shouted(text: &str) -> String {
     let mut rest = text;
     while let Some(c) = rest.chars().next() {
         if quote.is_none() && rest.starts_with("value") && !word(out.chars().next_back()) && !word(rest[5..].chars().next()) {
-            out.push_str("VALUE");
+            out.push_str(if rest[5..].starts_with('[') { "(VALUE)" } else { "VALUE" });
             rest = &rest[5..];
             continue;
         }

@@ -213,18 +213,20 @@ impl View {
         self.catalog.comments.get(&oid).map(|comment| &**comment).filter(|comment| self.is_here(comment))
     }
 
+    /// Whether an identity column takes its values from the sequence. The column may own others too.
+    pub(crate) fn is_identity_sequence(&self, relation: &RelationDescriptor) -> bool {
+        let RelationKind::Sequence(SequenceDescriptor { owned_by: Some((table, column)), .. }) = &relation.kind else { return false };
+        let column = self.catalog.relations.get(table).and_then(|table| self.shown(table).table()?.column(table.attnum(*column)));
+        column.is_some_and(|column| column.identity.is_some() && column.owned_sequence.is_none_or(|own| own == relation.id))
+    }
+
     /// All such comments.
     pub(crate) fn comments(&self) -> impl Iterator<Item = &CommentDescriptor> {
         self.catalog.comments.values().map(|comment| &**comment).filter(|comment| self.is_here(comment))
     }
 
     fn is_here(&self, comment: &CommentDescriptor) -> bool {
-        match &comment.on {
-            Commented::Index(table) | Commented::Constraint(table) => {
-                self.catalog.relations.get(table).is_some_and(|r| r.database == self.database)
-            }
-            Commented::Role => true,
-        }
+        comment.on == Commented::Role || self.catalog.database_of_comment(comment) == Some(self.database)
     }
 
     /// The relation that an OID is of: itself, or the table of an index, constraint or trigger.
@@ -372,7 +374,7 @@ impl View {
     /// A column's default or generation expression as PostgreSQL prints it.
     pub(crate) fn default_text(&self, table: &TableDescriptor, column: &ColumnDescriptor) -> Option<String> {
         match &column.generated {
-            Some(text) => Some(self.print(&table.columns, false, |p| p.expression(text))),
+            Some(text) => Some(self.print(&table.columns, false, |p| p.default(text, column))),
             None => self.plain_default(column),
         }
     }

@@ -46,6 +46,7 @@ pub fn write_binary(value: &Datum, ty: DataType, out: &mut Vec<u8>) {
         }
         Datum::Range(r) => range::write_range(r, out),
         Datum::Multirange(m) => range::write_multirange(m, out),
+        Datum::Other(o) if let (other::Other::Inet(net), DataType::CIDR) = (&**o, ty) => net.write_binary(other::net::Kind::Cidr, out),
         Datum::Other(o) => o.write_binary(out),
     }
 }

@@ -71,6 +71,17 @@ pub(crate) fn make_typmod(fields: Option<&str>, precision: Option<i32>) -> Optio
     Some((range << 16) | precision.unwrap_or(FULL_PRECISION))
 }
 
+/// The modifier from its two parts: the bits of the fields, and optionally a precision. `None` if they are not valid.
+pub fn typmod_of(parts: &[i32]) -> Option<i32> {
+    let (range, precision) = match *parts {
+        [FULL_RANGE] => return Some(-1),
+        [range] => (range, FULL_PRECISION),
+        [range, precision] if precision >= 0 => (range, precision.min(6)),
+        _ => return None,
+    };
+    (range == FULL_RANGE || RANGES.iter().any(|(_, bits)| *bits == range)).then_some((range << 16) | precision)
+}
+
 /// What `format_type` appends to `interval`.
 pub(super) fn typmod_suffix(typmod: i32) -> String {
     if typmod < 0 {

@@ -368,6 +368,10 @@ fn parse_reg(ty: DataType, text: &str, io: &Io<'_>) -> Result<u32> {
         return parse_oid(text, "oid");
     }
     let missing = |code, what: &str| SqlError::new(code, format!("{what} \"{text}\" does not exist"));
+    let is_name = !matches!(ty, DataType::REGTYPE | DataType::REGPROCEDURE | DataType::REGOPERATOR);
+    if is_name && super::split_name(text).is_none() {
+        return Err(SqlError::new(SqlState::INVALID_NAME, "invalid name syntax"));
+    }
     let found = find_reg(ty, text, io, missing);
     // PostgreSQL 18 reports the object as missing, unless it is a type.
     let names_schema = ty == DataType::REGTYPE || !super::release::Release::is_18();

@@ -73,9 +73,16 @@ impl References<'_> {
             }
             Descriptor::Relation(relation) => self.relation(relation)?,
             Descriptor::Type(ty) => self.user_type(ty)?,
-            Descriptor::Comment(CommentDescriptor { object, on: Commented::Index(table) | Commented::Constraint(table), text: _ }) => {
-                self.objects([object, table]);
-            }
+            Descriptor::Comment(CommentDescriptor { object, on, text: _ }) => match on {
+                Commented::Index(table) | Commented::Constraint(table) | Commented::Policy(table) | Commented::Statistics(table) => {
+                    self.objects([object, table]);
+                }
+                Commented::Collation(database) | Commented::Publication(database) | Commented::Subscription(database) => {
+                    self.objects([object]);
+                    self.oids(Class::Database, [database]);
+                }
+                Commented::Role => {}
+            },
             Descriptor::Routines(overloads) => {
                 self.objects([&mut overloads.id]);
                 self.oids(Class::Schema, [&mut overloads.schema]);
@@ -85,8 +92,8 @@ impl References<'_> {
                 self.oids(Class::Database, [&mut all.database]);
                 all.objects.iter_mut().for_each(|object| self.user_object(Arc::make_mut(object)));
             }
-            // These belong to no database.
-            Descriptor::Role(_) | Descriptor::Comment(CommentDescriptor { on: Commented::Role, .. }) => {}
+            // A role belongs to no database.
+            Descriptor::Role(_) => {}
         }
         Ok(())
     }

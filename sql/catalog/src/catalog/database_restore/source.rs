@@ -53,10 +53,9 @@ fn database_of(descriptor: &Descriptor, catalog: &CatalogSnapshot) -> Option<Oid
         Descriptor::Type(ty) => Some(ty.database),
         Descriptor::Routines(overloads) => overloads.routines.first().map(|routine| routine.database),
         Descriptor::UserObjects(objects) => Some(objects.database),
-        Descriptor::Comment(comment) => match comment.on {
-            Commented::Index(table) | Commented::Constraint(table) => catalog.relations.get(&table).map(|table| table.database),
-            Commented::Role => None,
-        },
+        // A copy of a database has no publications and no subscriptions.
+        Descriptor::Comment(comment) if matches!(comment.on, Commented::Publication(_) | Commented::Subscription(_)) => None,
+        Descriptor::Comment(comment) => catalog.database_of_comment(comment),
         Descriptor::Role(_) => None,
     }
 }

@@ -470,7 +470,7 @@ impl DdlRun<'_> {
         // The rewrite stores it in every row.
         column.missing_value = None;
         // The INSERT of the rewrite casts by assignment, which finds values that are too long.
-        let value = user_cast.or_else(|| using.map(|expr| self.conversion(old, expr)));
+        let value = user_cast.or(using.map(|expr| self.conversion(old, expr)).transpose()?);
         Ok(Some(value.map_or_else(|| quote(name), |text| format!("({text})"))))
     }
 
@@ -491,14 +491,16 @@ impl DdlRun<'_> {
         }
     }
 
-    /// The text of a USING expression for the rewrite, which finds users' functions only by OID and reports any error in the expression.
-    fn conversion(&self, table: &RelationDescriptor, using: &ast::Expr) -> String {
-        let pinned = self.analyzer.expression(self.catalog(), Some(table), using, DataType::ANY, crate::types::NO_TYPMOD, "USING");
+    /// The text of a USING expression for the rewrite, which finds users' functions only by OID and reports most errors in the expression.
+    fn conversion(&self, table: &RelationDescriptor, using: &ast::Expr) -> Result<String> {
+        let pinned = self.analyzer.expression(self.catalog(), Some(table), using, DataType::ANY, crate::types::NO_TYPMOD, "TYPE");
         let has_pins = crate::catalog::pinned::user_objects::has_pins;
-        pinned
-            .ok()
-            .filter(|text| crate::catalog::routine::pinned_in(text).next().is_some() || has_pins(text))
-            .unwrap_or_else(|| using.to_string())
+        match pinned {
+            Ok(text) if crate::catalog::routine::pinned_in(&text).next().is_some() || has_pins(&text) => Ok(text),
+            // The rewrite is a query, in which a set-returning call or an aggregate would change the number of rows.
+            Err(error) if error.message.contains("transform expression") => Err(error),
+            _ => Ok(using.to_string()),
+        }
     }
 }
 

@@ -512,6 +512,7 @@ pub(super) fn same_index((own, a): InTable<'_, IndexDescriptor>, (other, b): InT
     constrained
         && said(a) == said(b)
         && operators(a) == operators(b)
+        && a.collations == b.collations
         && a.predicate == b.predicate
         && order(a) == order(b)
         && names(own, keys(a)) == names(other, keys(b))

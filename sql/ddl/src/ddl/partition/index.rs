@@ -195,7 +195,9 @@ impl DdlRun<'_> {
             let Some(there) = table.table() else { return Err(SqlError::internal("an index of no table")) };
             let found = |oid: Oid| there.all_indexes().find(|i| i.oid == oid);
             let (Some(a), Some(b)) = (found(held), found(index)) else { return Err(SqlError::internal("the index vanished")) };
-            if !is_own(a, owner.id) {
+            // A loose index stands for one of the table only because it came first.
+            let is_loose = own.loose && !is_own(a, owner.id) && of.indexes.get(&index).is_some_and(|waiting| waiting.loose);
+            if !is_own(a, owner.id) && !is_loose {
                 let detail = format!("Index \"{last}\" is already attached to another index.");
                 return refuse(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, detail);
             }
@@ -214,7 +216,7 @@ impl DdlRun<'_> {
                 return Ok(());
             };
             // The two are alike: the one that waited stays the partition's own, with the entries of the other.
-            of.indexes.insert(held, OwnIndex { loose: false, ..waiting });
+            of.indexes.insert(held, OwnIndex { loose: is_loose, ..waiting });
         }
         of.indexes.insert(index, OwnIndex { loose: false, ..own });
         self.changes.put_relation(changed);

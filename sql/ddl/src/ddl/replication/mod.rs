@@ -47,7 +47,7 @@ impl DdlRun<'_> {
         self.store_replication(&all)
     }
 
-    fn replication(&self) -> Definitions {
+    pub(super) fn replication(&self) -> Definitions {
         Definitions::in_database(self.catalog(), self.database)
     }
 

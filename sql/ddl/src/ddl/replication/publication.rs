@@ -123,7 +123,7 @@ impl DdlRun<'_> {
         Ok(())
     }
 
-    fn owned_publication<'d>(&self, all: &'d Definitions, name: &str) -> Result<&'d Publication> {
+    pub(in crate::ddl) fn owned_publication<'d>(&self, all: &'d Definitions, name: &str) -> Result<&'d Publication> {
         let publication = all.publication(name)?;
         if self.rights().has(publication.owner) { Ok(publication) } else { Err(not_owner("publication", name)) }
     }

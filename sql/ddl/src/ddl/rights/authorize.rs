@@ -333,7 +333,8 @@ impl DdlRun<'_> {
                 }
             }
             "constraint" => on.map_or(Ok(()), |table| self.must_own(table)),
-            "trigger" => Ok(()),
+            // Their owners are checked where they are looked up.
+            "trigger" | "policy" | "statistics" | "collation" | "publication" | "subscription" => Ok(()),
             "schema" => self.must_own_schema(&last),
             "database" => self.catalog().database_named(&last).map_or(Ok(()), |database| self.must_own_database(database)),
             "role" => {

@@ -20,7 +20,7 @@ mod grant;
 mod owned;
 mod owner;
 mod password;
-mod policy;
+pub(super) mod policy;
 mod roles;
 mod setting;
 mod type_usage;

@@ -177,9 +177,17 @@ impl DdlRun<'_> {
     /// A condition as it is stored, and the other relations that it reads.
     fn policy_condition(&self, relation: &RelationDescriptor, policy: &Policy, condition: &ast::Expr) -> Result<(String, Vec<Oid>)> {
         refuse_aggregates(condition)?;
-        let sql = query_of_policy(self.catalog(), relation, policy, &condition.to_string());
-        let parsed = crate::front::parse_one(&sql)?.ok_or_else(|| SqlError::internal("an empty policy"))?;
+        let parse = |sql: &str| crate::front::parse_one(sql)?.ok_or_else(|| SqlError::internal("an empty policy"));
+        let aliased = |condition: &str| parse(&query_of_policy(self.catalog(), relation, policy, condition));
+        // Only without an alias can `schema.table.column` name the table.
+        let parsed = match policy.table == relation.name && policy.called.is_empty() {
+            true => parse(&format!("SELECT ({condition}) FROM {}.{}", quote(&self.schema_name(relation.schema)), quote(&relation.name)))?,
+            false => aliased(&condition.to_string())?,
+        };
         let shape = self.analyzer.query(self.catalog(), &parsed)?;
+        // The stored condition is always read with the alias.
+        let stored = condition_of_policy(&shape.text)?;
+        self.analyzer.query(self.catalog(), &aliased(&stored)?)?;
         // Refuses conflicting collations.
         self.analyzer.collations(self.catalog(), &parsed)?;
         match shape.columns.first() {
@@ -191,7 +199,7 @@ impl DdlRun<'_> {
             None => return Err(SqlError::internal("a policy without a condition")),
         }
         let reads = shape.depends_on.into_iter().filter(|oid| *oid != relation.id).collect();
-        Ok((condition_of_policy(&shape.text)?, reads))
+        Ok((stored, reads))
     }
 }
 
@@ -219,7 +227,7 @@ pub fn condition_of_policy(query: &str) -> Result<String> {
     Ok(if let ast::Expr::Nested(inner) = expr { &**inner } else { expr }.to_string())
 }
 
-fn place(relation: &RelationDescriptor, name: &str) -> Result<usize> {
+pub(in crate::ddl) fn place(relation: &RelationDescriptor, name: &str) -> Result<usize> {
     let missing = || SqlError::new(SqlState::UNDEFINED_OBJECT, format!("policy \"{name}\" for table \"{}\" does not exist", relation.name));
     relation.policies.iter().position(|policy| policy.name == name).ok_or_else(missing)
 }

@@ -117,7 +117,7 @@ impl DdlRun<'_> {
     }
 
     /// The routines that a name can mean. Those of an earlier schema hide those with the same input types.
-    fn visible_routines(&self, name: &ast::ObjectName) -> Result<Vec<Arc<Routine>>> {
+    pub(in crate::ddl) fn visible_routines(&self, name: &ast::ObjectName) -> Result<Vec<Arc<Routine>>> {
         let (schema, last) = self.split_name(name)?;
         let schemas: Vec<Oid> = match schema {
             Some(schema) => {
@@ -182,8 +182,18 @@ impl DdlRun<'_> {
     fn named_routine(&self, word: RoutineWord, named: &RoutineName, types: Option<&[DataType]>) -> Result<Option<Arc<Routine>>> {
         let has_modes = named.parameters.iter().flatten().any(|parameter| parameter.mode.is_some());
         match types.filter(|_| has_modes) {
-            Some(types) if !self.visible_routines(&named.name)?.iter().any(|routine| routine.input_types() == types) => Ok(None),
-            _ => self.find_routine(word, &named.name, types),
+            Some(types) => {
+                let mut found = self.visible_routines(&named.name)?;
+                found.retain(|routine| routine.input_types() == types);
+                match found.first() {
+                    Some(one) if one.kind == RoutineKind::Procedure && matches!(word, RoutineWord::Procedure | RoutineWord::Routine) => {
+                        Ok(Some(one.clone()))
+                    }
+                    Some(_) => self.find_routine(word, &named.name, Some(types)),
+                    None => Ok(None),
+                }
+            }
+            None => self.find_routine(word, &named.name, types),
         }
     }
 

@@ -137,6 +137,12 @@ impl DdlRun<'_> {
             return Err(SqlError::new(SqlState::DATATYPE_MISMATCH, message));
         }
         self.may_use(subtype)?;
+        if let Some(name) = difference.as_deref() {
+            let is_of_user = self.visible_routines(&ast::ObjectName::from(vec![ast::Ident::new(name)])).is_ok_and(|all| !all.is_empty());
+            if !is_of_user && !crate::functions::functions_named(name).is_empty() {
+                crate::functions::resolve_function(name, &[subtype.base(); 2], false)?;
+            }
+        }
         let options = self.range_options(subtype, collation.as_ref(), class)?;
         let multirange = multirange.unwrap_or_else(|| multirange_name(&name));
         self.no_type_named(schema, &multirange)?;

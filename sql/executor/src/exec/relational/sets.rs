@@ -38,6 +38,9 @@ async fn call_set(
             let cancel = cx.cancel.clone();
             cancel.run(cx.functions.call_set(function, args, cx.session.clone(), emit)).await?
         }
+        FunctionBody::Set { .. } if let Some(view) = crate::functions::view_of_set(function) => {
+            Box::pin(crate::exec::view_functions::set(function, view, cx)).await?.into_iter().try_for_each(emit)
+        }
         FunctionBody::Set { rows, .. } => {
             if null {
                 return Ok(());

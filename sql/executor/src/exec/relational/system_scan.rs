@@ -11,6 +11,7 @@ pub use meridian_sql_catalog::system_tables::Asked;
 use meridian_sql_catalog::system_tables::shows_other_roles;
 
 use super::basic::mismatch;
+use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::{system, system_18};
 use crate::error::Result;
 use crate::exec::batch::{BATCH_ROWS, RowBatch};
@@ -42,6 +43,14 @@ impl SystemScan {
 const FILTERED_BY_PRIVILEGES: [&str; 6] =
     ["pg_hba_file_rules", "pg_ident_file_mappings", "pg_locks", "pg_sequences", "pg_stat_activity", "pg_stats"];
 
+/// The catalog from which a system table is computed.
+pub(crate) fn catalog_for(table: &str, cx: &mut ExecContext<'_>) -> Arc<CatalogSnapshot> {
+    match FILTERED_BY_PRIVILEGES.contains(&table) || shows_other_roles(table) {
+        true => cx.functions.newer_catalog().unwrap_or(&cx.catalog).clone(),
+        false => cx.functions.catalog_to_scan(&cx.catalog),
+    }
+}
+
 #[async_trait]
 impl Operator for SystemScan {
     async fn next(&mut self, plan: &Plan, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
@@ -51,10 +60,7 @@ impl Operator for SystemScan {
             for (ordinal, values) in by_filter(filter.as_ref(), cx).await {
                 asked.extend(columns.get(ordinal).map(|column| Asked { column: *column, values: values.into() }));
             }
-            let catalog = match FILTERED_BY_PRIVILEGES.contains(table) || shows_other_roles(table) {
-                true => cx.functions.newer_catalog().unwrap_or(&cx.catalog).clone(),
-                false => cx.functions.catalog_to_scan(&cx.catalog),
-            };
+            let catalog = catalog_for(table, cx);
             let (system, session) = (cx.system.clone(), cx.session.clone());
             let width_in_15 = system::relation_named(table).map_or(0, |relation| relation.columns.len());
             let reads_18 = system_18::layout_of(table).is_some() && columns.iter().any(|column| *column >= width_in_15);

@@ -61,18 +61,24 @@ impl Accumulator for FloatSum {
 
 /// Count, sum, and sum of squared deviations of one or two variables and of their product.
 #[derive(Default, Clone, Copy)]
-struct Moments {
-    n: f64,
-    sx: f64,
-    sxx: f64,
-    sy: f64,
-    syy: f64,
-    sxy: f64,
+pub(super) struct Moments {
+    pub n: f64,
+    pub sx: f64,
+    pub sxx: f64,
+    pub sy: f64,
+    pub syy: f64,
+    pub sxy: f64,
 }
 
 impl Moments {
+    pub(super) fn from_state(p: &[Datum]) -> Result<Moments> {
+        Ok(Moments { n: f8(&p[0])?, sx: f8(&p[1])?, sxx: f8(&p[2])?, sy: f8(&p[3])?, syy: f8(&p[4])?, sxy: f8(&p[5])? })
+    }
+    pub(super) fn state(&self) -> [Datum; 6] {
+        [self.n, self.sx, self.sxx, self.sy, self.syy, self.sxy].map(Datum::Float8)
+    }
     /// Adds a pair, or one variable without `y`.
-    fn add(&mut self, y: Option<f64>, x: f64) -> Result<()> {
+    pub(super) fn add(&mut self, y: Option<f64>, x: f64) -> Result<()> {
         let (old, is_pair, y) = (*self, y.is_some(), y.unwrap_or(0.0));
         self.n += 1.0;
         self.sx += x;
@@ -86,7 +92,11 @@ impl Moments {
             self.sxy += tx * ty * scale;
             let spilled = |sum: f64, squares: f64| sum.is_infinite() || squares.is_infinite();
             if spilled(self.sx, self.sxx) || spilled(self.sy, self.syy) || self.sxy.is_infinite() {
-                if [old.sx, old.sy, x, y].iter().all(|v| !v.is_infinite()) {
+                let [has_finite_x, has_finite_y] = [[old.sx, x], [old.sy, y]].map(|inputs| !inputs.iter().any(|v| v.is_infinite()));
+                if spilled(self.sx, self.sxx) && has_finite_x
+                    || spilled(self.sy, self.syy) && has_finite_y
+                    || self.sxy.is_infinite() && has_finite_x && has_finite_y
+                {
                     return overflow();
                 }
                 if self.sxx.is_infinite() || self.sx.is_infinite() {
@@ -111,7 +121,7 @@ impl Moments {
         }
         Ok(())
     }
-    fn merge(&mut self, o: &Moments) -> Result<()> {
+    pub(super) fn merge(&mut self, o: &Moments) -> Result<()> {
         if o.n == 0.0 {
             return Ok(());
         }
@@ -154,18 +164,18 @@ impl Accumulator for MomentsOf {
             return Ok(());
         }
         match args {
+            // Counting cannot overflow.
+            _ if self.integer => self.moments.add(None, 0.0),
             [x] => self.moments.add(None, f8(x)?),
             [y, x, ..] => self.moments.add(Some(f8(y)?), f8(x)?),
             [] => Ok(()),
         }
     }
     fn partial(&self) -> Result<Vec<Datum>> {
-        let m = &self.moments;
-        Ok([m.n, m.sx, m.sxx, m.sy, m.syy, m.sxy].map(Datum::Float8).to_vec())
+        Ok(self.moments.state().to_vec())
     }
     fn merge(&mut self, p: &[Datum]) -> Result<()> {
-        let m = Moments { n: f8(&p[0])?, sx: f8(&p[1])?, sxx: f8(&p[2])?, sy: f8(&p[3])?, syy: f8(&p[4])?, sxy: f8(&p[5])? };
-        self.moments.merge(&m)
+        self.moments.merge(&Moments::from_state(p)?)
     }
     fn finish(&self) -> Result<Datum> {
         Ok(match (self.statistic)(&self.moments) {
@@ -190,39 +200,43 @@ fn at_least(m: &Moments, n: f64, v: impl Fn(&Moments) -> f64) -> Option<f64> {
     (m.n >= n).then(|| v(m))
 }
 
+/// The statistic that an aggregate of this name computes.
+pub(super) fn statistic(name: &str) -> Statistic {
+    match name {
+        "avg" | "regr_avgx" => |m| at_least(m, 1.0, |m| m.sx / m.n),
+        "var_pop" => |m| at_least(m, 1.0, |m| m.sxx / m.n),
+        "var_samp" | "variance" => |m| at_least(m, 2.0, |m| m.sxx / (m.n - 1.0)),
+        "stddev_pop" => |m| at_least(m, 1.0, |m| (m.sxx / m.n).sqrt()),
+        "stddev_samp" | "stddev" => |m| at_least(m, 2.0, |m| (m.sxx / (m.n - 1.0)).sqrt()),
+        "covar_pop" => |m| at_least(m, 1.0, |m| m.sxy / m.n),
+        "covar_samp" => |m| at_least(m, 2.0, |m| m.sxy / (m.n - 1.0)),
+        "corr" => |m| (m.n >= 1.0 && m.sxx != 0.0 && m.syy != 0.0).then(|| m.sxy / (m.sxx * m.syy).sqrt()),
+        "regr_sxx" => |m| at_least(m, 1.0, |m| m.sxx),
+        "regr_syy" => |m| at_least(m, 1.0, |m| m.syy),
+        "regr_sxy" => |m| at_least(m, 1.0, |m| m.sxy),
+        "regr_avgy" => |m| at_least(m, 1.0, |m| m.sy / m.n),
+        "regr_r2" => |m| (m.n >= 1.0 && m.sxx != 0.0).then(|| if m.syy == 0.0 { 1.0 } else { (m.sxy * m.sxy) / (m.sxx * m.syy) }),
+        "regr_slope" => |m| (m.n >= 1.0 && m.sxx != 0.0).then(|| m.sxy / m.sxx),
+        "regr_intercept" => |m| (m.n >= 1.0 && m.sxx != 0.0).then(|| (m.sy - m.sx * m.sxy / m.sxx) / m.n),
+        _ => unreachable!("the tables of functions name only these statistics"),
+    }
+}
+
 macro_rules! one {
-    ($($name:literal |$m:ident| $v:expr;)*) => { &[$(
-        agg(concat!($name, "(float4)"), |_| of(|$m| $v), STATE),
-        agg(concat!($name, "(float8)"), |_| of(|$m| $v), STATE),
+    ($($name:literal)*) => { &[$(
+        agg(concat!($name, "(float4)"), |_| of(statistic($name)), STATE),
+        agg(concat!($name, "(float8)"), |_| of(statistic($name)), STATE),
     )*] };
 }
 
-pub(super) const ONE: &[Entry] = one! {
-    "avg" |m| at_least(m, 1.0, |m| m.sx / m.n);
-    "var_pop" |m| at_least(m, 1.0, |m| m.sxx / m.n);
-    "var_samp" |m| at_least(m, 2.0, |m| m.sxx / (m.n - 1.0));
-    "variance" |m| at_least(m, 2.0, |m| m.sxx / (m.n - 1.0));
-    "stddev_pop" |m| at_least(m, 1.0, |m| (m.sxx / m.n).sqrt());
-    "stddev_samp" |m| at_least(m, 2.0, |m| (m.sxx / (m.n - 1.0)).sqrt());
-    "stddev" |m| at_least(m, 2.0, |m| (m.sxx / (m.n - 1.0)).sqrt());
-};
+pub(super) const ONE: &[Entry] = one! { "avg" "var_pop" "var_samp" "variance" "stddev_pop" "stddev_samp" "stddev" };
 
 macro_rules! two {
-    ($($name:literal |$m:ident| $v:expr;)*) => { &[$(agg(concat!($name, "(float8,float8)"), |_| of(|$m| $v), STATE),)*] };
+    ($($name:literal)*) => { &[$(agg(concat!($name, "(float8,float8)"), |_| of(statistic($name)), STATE),)*] };
 }
 
 pub(super) const TWO: &[Entry] = two! {
-    "covar_pop" |m| at_least(m, 1.0, |m| m.sxy / m.n);
-    "covar_samp" |m| at_least(m, 2.0, |m| m.sxy / (m.n - 1.0));
-    "corr" |m| if m.n < 1.0 || m.sxx == 0.0 || m.syy == 0.0 { None } else { Some(m.sxy / (m.sxx * m.syy).sqrt()) };
-    "regr_sxx" |m| at_least(m, 1.0, |m| m.sxx);
-    "regr_syy" |m| at_least(m, 1.0, |m| m.syy);
-    "regr_sxy" |m| at_least(m, 1.0, |m| m.sxy);
-    "regr_avgx" |m| at_least(m, 1.0, |m| m.sx / m.n);
-    "regr_avgy" |m| at_least(m, 1.0, |m| m.sy / m.n);
-    "regr_r2" |m| if m.n < 1.0 || m.sxx == 0.0 { None } else if m.syy == 0.0 { Some(1.0) } else { Some((m.sxy * m.sxy) / (m.sxx * m.syy)) };
-    "regr_slope" |m| if m.n < 1.0 || m.sxx == 0.0 { None } else { Some(m.sxy / m.sxx) };
-    "regr_intercept" |m| if m.n < 1.0 || m.sxx == 0.0 { None } else { Some((m.sy - m.sx * m.sxy / m.sxx) / m.n) };
+    "covar_pop" "covar_samp" "corr" "regr_sxx" "regr_syy" "regr_sxy" "regr_avgx" "regr_avgy" "regr_r2" "regr_slope" "regr_intercept"
 };
 
 pub(super) const SUMS: &[Entry] = &[

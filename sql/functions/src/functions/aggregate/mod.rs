@@ -11,6 +11,7 @@ mod intervals;
 mod json;
 mod ranges;
 mod sums;
+mod support;
 #[cfg(test)]
 mod tests;
 
@@ -32,6 +33,8 @@ pub(super) const TOPICS: &[&[Entry]] = &[
     ranges::ENTRIES,
     sums::FAMILY,
     sums::SUMS,
+    support::FLOAT_FINALS,
+    support::ENTRIES,
 ];
 
 /// An aggregate entry with its partial types.

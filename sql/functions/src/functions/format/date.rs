@@ -282,6 +282,16 @@ fn moment(local: i64, zone: Option<(i32, String)>) -> Broken {
     Broken { year, month, day, hour, minute, second, micros, days: Some(local.div_euclid(dt::MICROS_PER_DAY)), zone }
 }
 
+fn write_in_zone(instant: i64, zone: &str, template: &str) -> Result<Datum> {
+    let local = dt::timestamptz_to_timestamp(instant, zone)?;
+    write(&moment(local, dt::find_zone(zone).map(|zone| (zone.offset_at(instant), zone.abbreviation_at(instant)))), template)
+}
+
+/// The text of `timeofday()`.
+pub fn time_of_day(now: &Datum, zone: &str) -> Result<Datum> {
+    write_in_zone(timestamp(now)?, zone, "Dy Mon DD HH24:MI:SS.US YYYY TZ")
+}
+
 pub(super) const ENTRIES: &[Entry] = &[
     s("timestamp_to_char", |_, x| {
         let (t, template) = (timestamp(&x[0])?, text(&x[1])?);
@@ -295,9 +305,7 @@ pub(super) const ENTRIES: &[Entry] = &[
         if template.is_empty() || !dt::is_finite(t) {
             return Ok(Datum::Null);
         }
-        let local = dt::timestamptz_to_timestamp(t, &c.session.timezone)?;
-        let zone = dt::find_zone(&c.session.timezone).map(|z| (z.offset_at(t), z.abbreviation_at(t)));
-        write(&moment(local, zone), template)
+        write_in_zone(t, &c.session.timezone, template)
     }),
     s("interval_to_char", |_, x| {
         let (i, template) = (interval(&x[0])?, text(&x[1])?);

@@ -5,6 +5,7 @@ mod date;
 mod input;
 mod number;
 
+pub use date::time_of_day;
 pub use input::read_strictly;
 
 pub(super) const TOPICS: &[&[super::args::Entry]] = &[number::ENTRIES, date::ENTRIES, input::ENTRIES];

@@ -663,6 +663,9 @@ fn read_roman(input: &str, t: &Template) -> Result<Datum> {
 
 /// `to_number`: the digits, sign and point that the template's places meet.
 fn read(input: &str, template: &str, release: Release) -> Result<Datum> {
+    if template.is_empty() {
+        return Ok(Datum::Null);
+    }
     let t = parse(template)?;
     if t.roman && release >= Release::Pg18 {
         return read_roman(input, &t);

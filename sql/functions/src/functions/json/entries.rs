@@ -60,7 +60,12 @@ pub(in crate::functions) const ENTRIES: &[Entry] = &[
     }),
     s("jsonb_concat", |_, x| Ok(jb(jsonb(&x[0])?.concat(jsonb(&x[1])?)))),
     s("jsonb_delete", |_, x| jsonb(&x[0])?.delete_key(text(&x[1])?).map(jb)),
-    s("jsonb_delete_array", |_, x| keys(&x[1])?.iter().try_fold((**jsonb(&x[0])?).clone(), |j, k| j.delete_key(k)).map(jb)),
+    s("jsonb_delete_array", |_, x| {
+        if matches!(&x[1], Datum::Array(list) if list.dims.len() > 1) {
+            return Err(crate::error::SqlError::new(crate::error::SqlState::ARRAY_SUBSCRIPT_ERROR, "wrong number of array subscripts"));
+        }
+        keys(&x[1])?.iter().try_fold((**jsonb(&x[0])?).clone(), |j, k| j.delete_key(k)).map(jb)
+    }),
     s("jsonb_delete_idx", |_, x| jsonb(&x[0])?.delete_index(i4(&x[1])?.into()).map(jb)),
     s("jsonb_delete_path", |_, x| jsonb(&x[0])?.delete_path(&steps(x, "delete path in")?).map(jb)),
     s("jsonb_set", |_, x| {

@@ -12,6 +12,11 @@ fn weight(d: &Datum) -> Result<u8> {
     weight_of(letter as char).ok_or_else(|| invalid(format!("unrecognized weight: \"{}\"", letter as char)))
 }
 
+/// The lexemes that an array names, without its NULLs.
+fn present_names(d: &Datum) -> Result<Vec<&str>> {
+    Ok(array(d)?.elements.iter().filter_map(Datum::as_str).collect())
+}
+
 /// The lexemes that an array names; none of them may be NULL or empty.
 fn names(d: &Datum) -> Result<Vec<&str>> {
     let mut out = Vec::new();
@@ -70,10 +75,10 @@ pub(in crate::functions) const ENTRIES: &[Entry] = &[
         Ok(made(TsVector { lexemes: bare.collect() }))
     }),
     s("tsvector_setweight", |_, x| weighted(x, None)),
-    s("tsvector_setweight_by_filter", |_, x| weighted(x, Some(&names(&x[2])?))),
+    s("tsvector_setweight_by_filter", |_, x| weighted(x, Some(&present_names(&x[2])?))),
     s("tsvector_concat", |_, x| Ok(made(concatenated(vector(&x[0])?, vector(&x[1])?)))),
     s("tsvector_delete_str", |_, x| Ok(without(vector(&x[0])?, &[text(&x[1])?]))),
-    s("tsvector_delete_arr", |_, x| Ok(without(vector(&x[0])?, &names(&x[1])?))),
+    s("tsvector_delete_arr", |_, x| Ok(without(vector(&x[0])?, &present_names(&x[1])?))),
     s("tsvector_filter", |_, x| filtered(x)),
     s("tsvector_to_array", |_, x| Ok(text_array(vector(&x[0])?.lexemes.iter().map(|l| &l.text)))),
     s("array_to_tsvector", |_, x| {

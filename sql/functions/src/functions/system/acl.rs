@@ -67,7 +67,9 @@ fn aclexplode(cx: &mut EvalContext<'_>, x: &[Datum], emit: &mut Emit<'_>) -> Res
 /// `{a=1,b}` as rows.
 fn options(_: &mut EvalContext<'_>, x: &[Datum], emit: &mut Emit<'_>) -> Result<()> {
     for option in &array(&x[0])?.elements {
-        let option = text(option)?;
+        let Some(option) = option.as_str() else {
+            return err(SqlState::NULL_VALUE_NOT_ALLOWED, "null array element not allowed in this context");
+        };
         let (name, value) = option.split_once('=').map_or((option, Datum::Null), |(name, value)| (name, txt(value)));
         emit(vec![txt(name), value])?;
     }
@@ -78,7 +80,9 @@ fn options(_: &mut EvalContext<'_>, x: &[Datum], emit: &mut Emit<'_>) -> Result<
 pub(in crate::functions) const ENTRIES: &[Entry] = &[
     s("acldefault_sql", acldefault),
     s("makeaclitem", makeaclitem),
+    s("aclitemin", |cx, x| Ok(written(cx, &parsed(cx, &x[0])?))),
     s("aclcontains", aclcontains),
+    s("aclitem_eq", |cx, x| Ok(Datum::Bool(parsed(cx, &x[0])? == parsed(cx, &x[1])?))),
     set("aclexplode", aclexplode),
     set("pg_options_to_table", options),
 ];

@@ -96,7 +96,7 @@ fn listening_channels(cx: &EvalContext<'_>, emit: &mut Emit<'_>) -> Result<()> {
 }
 
 /// A set that the session's lookup has as a record of records.
-fn event_rows(cx: &EvalContext<'_>, function: &str, emit: &mut Emit<'_>) -> Result<()> {
+fn record_rows(cx: &EvalContext<'_>, function: &str, emit: &mut Emit<'_>) -> Result<()> {
     let Datum::Record(rows) = super::ask(cx, function, &[])? else { return Ok(()) };
     rows.iter().try_for_each(|row| if let Datum::Record(row) = row { emit(row.to_vec()) } else { Ok(()) })
 }
@@ -130,20 +130,29 @@ pub(in crate::functions) const ENTRIES: &[Entry] = &[
     t("pg_collation_for", |_, types, _| collation_for(types)),
     s("pg_encoding_max_length_sql", |_, x| Ok(encoding_width(i4(&x[0])?))),
     s("pg_indexam_has_property", |_, x| method_property(x)),
+    s("nameconcatoid", |_, x| {
+        const NAME_BYTES_MAX: usize = 63;
+        let (name, suffix) = (text(&x[0])?, format!("_{}", oid(&x[1])?));
+        Ok(txt(format!("{}{suffix}", &name[..name.floor_char_boundary(NAME_BYTES_MAX - suffix.len())])))
+    }),
     s("oidvectortypes", |_, x| Ok(type_names(&x[0]))),
     s("to_regprocedure", |cx, x| Ok(named(cx, "regprocedurein", x))),
     s("to_regoper", |cx, x| Ok(named(cx, "regoperin", x))),
     s("to_regoperator", |cx, x| Ok(named(cx, "regoperatorin", x))),
     set("pg_get_keywords", |_, _, emit| keywords(emit)),
+    set("pg_get_catalog_foreign_keys", |cx, _, emit| record_rows(cx, "pg_get_catalog_foreign_keys", emit)),
     set("pg_listening_channels", |cx, _, emit| listening_channels(cx, emit)),
-    set("pg_event_trigger_ddl_commands", |cx, _, emit| event_rows(cx, "pg_event_trigger_ddl_commands", emit)),
-    set("pg_event_trigger_dropped_objects", |cx, _, emit| event_rows(cx, "pg_event_trigger_dropped_objects", emit)),
+    set("pg_event_trigger_ddl_commands", |cx, _, emit| record_rows(cx, "pg_event_trigger_ddl_commands", emit)),
+    set("pg_event_trigger_dropped_objects", |cx, _, emit| record_rows(cx, "pg_event_trigger_dropped_objects", emit)),
     s("pg_event_trigger_table_rewrite_oid", |cx, x| super::ask(cx, "pg_event_trigger_table_rewrite_oid", x)),
     s("pg_event_trigger_table_rewrite_reason", |cx, x| super::ask(cx, "pg_event_trigger_table_rewrite_reason", x)),
+    // Row locks are not kept as multixacts.
+    s("mxid_age", |_, _| Ok(Datum::Int4(0))),
     s("pg_jit_available", |_, _| Ok(Datum::Bool(false))),
     // No node is a standby.
     nothing("pg_last_wal_receive_lsn"),
     nothing("pg_last_wal_replay_lsn"),
+    nothing("pg_last_xact_replay_timestamp"),
     // Collations have no versions, tables no files.
     nothing("pg_collation_actual_version"),
     nothing("pg_database_collation_actual_version"),

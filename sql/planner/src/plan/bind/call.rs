@@ -90,6 +90,21 @@ impl Binder<'_> {
         if let Some(node) = JsonNode::of_call(f) {
             return self.sql_json_call(f, &node);
         }
+        if let [database, schema, name] = idents(&f.name)[..] {
+            if database.value != self.cx.session.database {
+                return self.unsupported(database.span, "a reference to another database");
+            }
+            // What is recorded of a call is found by the position of its name.
+            let schema = ast::Ident { span: database.span, ..schema.clone() };
+            return self.function(&ast::Function { name: vec![schema, name.clone()].into(), ..f.clone_tree() });
+        }
+        match self.function_by_name(f) {
+            Err(no_function) if no_function.code == SqlState::UNDEFINED_FUNCTION => self.field_in_place_of_call(f, no_function),
+            value => value,
+        }
+    }
+
+    fn function_by_name(&mut self, f: &ast::Function) -> Result<Expr> {
         let is_call = matches!(f.args, FunctionArguments::List(_)) && !is_syntax(&f.name);
         match if is_call { self.candidates(&f.name)? } else { None } {
             Some(candidates) => self.function_among(&candidates, f),
@@ -478,8 +493,10 @@ impl Binder<'_> {
         for e in call.args.iter().chain(&call.filter).chain(call.order.iter().map(|k| &k.expr)) {
             columns_of(e, &self.subqueries, &mut used);
         }
-        let owner = self.owner_of(&used).unwrap_or(level);
-        if self.scopes[owner].in_aggregate || self.scopes[owner].aggregates.iter().any(|inner| used.contains(&inner.0)) {
+        let of_inner_call = self.scopes.iter().rposition(|scope| scope.aggregates.iter().any(|inner| used.contains(&inner.0)));
+        let of_columns = self.scopes.iter().rposition(|scope| used.iter().any(|id| scope.owns(*id)));
+        let owner = of_columns.max(of_inner_call).unwrap_or(level);
+        if self.scopes[owner].in_aggregate || of_inner_call == Some(owner) {
             return self.fail(span, SqlState::GROUPING_ERROR, "aggregate function calls cannot be nested");
         }
         if !f.within_group.is_empty() {

@@ -737,8 +737,11 @@ impl Binder<'_> {
         let level = self.scopes.len();
         self.pushed_locks = alias.map_or_else(Vec::new, |a| self.locks_into(&a.name.value));
         let ctes_before = self.cte_count;
+        let no_aggregates = self.top().no_aggregates;
+        self.top().no_aggregates = no_aggregates.or(Some("FROM clause of their own query level"));
         let result = self.query(query);
         self.scopes.truncate(level);
+        self.top().no_aggregates = no_aggregates;
         if let Some((entries, star)) = saved {
             let scope = self.top();
             scope.entries = entries;

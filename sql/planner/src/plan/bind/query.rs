@@ -101,6 +101,10 @@ impl Binder<'_> {
         let mut tail = Self::tail(query);
         tail.add(around);
         tail.locks = self.locking_clauses(&query.locks, pushed);
+        let count = query.fetch.as_ref().and_then(|fetch| fetch.quantity.as_ref());
+        if tail.with_ties && matches!(count, Some(ast::Expr::Value(count)) if count.value == ast::Value::Null) {
+            return Err(SqlError::new(SqlState::of("2201W"), "row count cannot be null in FETCH FIRST ... WITH TIES clause"));
+        }
         if tail.with_ties && tail.locks.iter().any(LockingClause::skips) {
             return Err(SqlError::new(SqlState::SYNTAX_ERROR, "SKIP LOCKED and WITH TIES options cannot be used together"));
         }

@@ -75,6 +75,8 @@ pub(crate) struct Recording {
     constructors: BTreeMap<Location, DataType>,
     /// The `f` of each `t.f` that is a call.
     pub(super) calls_as_columns: BTreeSet<Location>,
+    /// The `a` of each `a(t)` that is a field.
+    pub(super) fields_as_calls: BTreeSet<Location>,
     /// The user's routine that each call means.
     routines: BTreeMap<Location, Oid>,
 }
@@ -361,6 +363,12 @@ impl ast::VisitorMut for Writer<'_> {
         {
             *expr = ast::Expr::Function(call);
         }
+        if let ast::Expr::Function(call) = expr
+            && self.recording.fields_as_calls.contains(&name_span(&call.name).start)
+            && let Some(selection) = super::function_notation::selection_of(call)
+        {
+            *expr = selection;
+        }
         match expr {
             ast::Expr::Identifier(_) | ast::Expr::CompoundIdentifier(_) => self.qualify(expr),
             ast::Expr::Tuple(items) => *items = std::mem::take(items).into_iter().flat_map(|item| self.row_items(item)).collect(),
@@ -561,6 +569,10 @@ impl Writer<'_> {
         self.pin_routine(&mut call.name);
         if let Some(ty) = self.recording.constructors.get(&name_span(&call.name).start).filter(|_| self.pins) {
             call.name = ObjectName::from(vec![references::type_reference(*ty)]);
+        }
+        // The database may get another name.
+        if call.name.0.len() == 3 {
+            call.name.0.remove(0);
         }
         let is_row = matches!(idents(&call.name)[..], [name] if name.value == "row");
         let (true, ast::FunctionArguments::List(list)) = (is_row, &mut call.args) else { return };

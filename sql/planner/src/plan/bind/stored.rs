@@ -44,7 +44,9 @@ pub enum Purpose {
     Key,
     /// COPY FROM … WHERE.
     CopyFilter,
-    /// Anything: `ALTER … USING`, SPLIT AT values, EXECUTE arguments.
+    /// `ALTER COLUMN … TYPE … USING`.
+    Transform,
+    /// Anything: SPLIT AT values, EXECUTE arguments.
     Other,
 }
 
@@ -69,6 +71,7 @@ impl Purpose {
             Purpose::Predicate => "index predicates",
             Purpose::Key => "index expressions",
             Purpose::CopyFilter => "COPY FROM WHERE conditions",
+            Purpose::Transform => "transform expressions",
             Purpose::Other => "this expression",
         }
     }
@@ -253,7 +256,7 @@ pub(super) fn bind_scalar(
     binder.finds_routines = !matches!(manner, Manner::Stored | Manner::Migrated);
     binder.citext_fallback = match (manner, purpose) {
         (Manner::Recorded, _) => Fallback::of_definition(cx.session),
-        (Manner::Written, Purpose::CopyFilter | Purpose::Other) => Fallback::Text,
+        (Manner::Written, Purpose::CopyFilter | Purpose::Transform | Purpose::Other) => Fallback::Text,
         _ => Fallback::Never,
     };
     if manner == Manner::NotInlined {

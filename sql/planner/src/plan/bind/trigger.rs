@@ -75,6 +75,7 @@ fn first_subquery(condition: &ast::Expr) -> Option<sqlparser::tokenizer::Span> {
         ast::Expr::Subquery(_) | ast::Expr::Exists { .. } | ast::Expr::In { target: ast::InTarget::Subquery(_), .. } => {
             std::ops::ControlFlow::Break(part.span())
         }
+        ast::Expr::Function(ast::Function { args: ast::FunctionArguments::Subquery(_), .. }) => std::ops::ControlFlow::Break(part.span()),
         _ => std::ops::ControlFlow::Continue(()),
     });
     found.break_value()

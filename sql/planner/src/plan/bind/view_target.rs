@@ -175,7 +175,7 @@ impl Target {
         found
     }
 
-    /// Refuses a new row when a view has a default for a column that it computes.
+    /// Refuses a new row when a view has a default for a column that it computes, or that the table generates.
     pub(crate) fn refuse_computed_defaults(&self) -> Result<()> {
         for level in &self.levels {
             let computed =
@@ -184,7 +184,13 @@ impl Target {
                 return Err(not_updatable("insert into", &column.name, &level.view.name));
             }
         }
-        Ok(())
+        match columns(&self.relation).iter().find(|column| column.generated.is_some() && self.default_of(&column.name).is_some()) {
+            Some(column) => {
+                let message = format!("cannot insert a non-DEFAULT value into column \"{}\"", column.name);
+                Err(SqlError::new(SqlState::of("428C9"), message).detail(format!("Column \"{}\" is a generated column.", column.name)))
+            }
+            None => Ok(()),
+        }
     }
 
     /// The table with its columns named as the statement names them, and the defaults that the views have; what it cannot name has no name.

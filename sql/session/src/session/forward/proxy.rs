@@ -84,7 +84,8 @@ impl ProxyCall {
 
     /// The same for a function that the session evaluates.
     pub fn check_function(&self, name: &str) -> Result<()> {
-        let is_anywhere = matches!(name, "clock_timestamp" | "uuidv7" | "system_user" | "pg_sleep" | "set_config" | "pg_notify");
+        let is_anywhere = name.starts_with("pg_sleep")
+            || matches!(name, "clock_timestamp" | "timeofday" | "uuidv7" | "system_user" | "set_config" | "pg_notify");
         if is_anywhere || name.contains("advisory_xact") { Ok(()) } else { Err(self.decline()) }
     }
 

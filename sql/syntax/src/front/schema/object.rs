@@ -150,8 +150,8 @@ pub(super) fn comment(r: &mut Reader<'_>) -> Result<Ddl> {
     let mut object = r.name()?;
     match object.as_str() {
         "table" | "column" | "index" | "view" | "sequence" | "schema" | "database" | "constraint" | "role" | "extension" | "type"
-        | "domain" | "tablespace" => {}
-        "trigger" => {
+        | "domain" | "tablespace" | "collation" | "statistics" | "publication" | "subscription" => {}
+        "trigger" | "policy" => {
             let name = r.object_name()?;
             r.expect(&["on"])?;
             let on = Some(r.object_name()?);

@@ -151,26 +151,35 @@ fn each_column(cx: &Cx<'_>, mut visit: impl FnMut(&RelationDescriptor, &ColumnDe
 fn element_types(cx: &Cx<'_>) -> Vec<Row> {
     let mut out = vec![];
     let database = cx.view.database_name();
-    each_column(cx, |relation, column| {
-        let array = |ty: DataType| ty.is_own() || ty.typname().starts_with('_');
-        let Some(element) = column.ty.element().filter(|_| array(column.ty)) else { return };
+    let mut add = |schema: Oid, object: &str, kind: &str, number: u32, ty: DataType| {
+        let Some(element) = ty.element() else { return };
         let (udt_schema, udt_name) = udt(cx, element);
         out.push(sparse(
             "element_types",
             cells! {
                 object_catalog: database,
-                object_schema: cx.view.schema_name(relation.schema),
-                object_name: &relation.name,
-                object_type: "TABLE",
-                collection_type_identifier: digits(column.id),
+                object_schema: cx.view.schema_name(schema),
+                object_name: object,
+                object_type: kind,
+                collection_type_identifier: digits(number),
                 data_type: data_type(element),
                 udt_catalog: database,
                 udt_schema: udt_schema,
                 udt_name: udt_name,
-                dtd_identifier: format!("a{}", column.id),
+                dtd_identifier: format!("a{number}"),
             },
         ));
-    });
+    };
+    each_column(cx, |relation, column| add(relation.schema, &relation.name, "TABLE", column.id, column.ty));
+    cx.view.domains().for_each(|(ty, domain)| add(ty.schema, &ty.name, "DOMAIN", 1, domain.base));
+    for (ty, composite) in cx.view.composites() {
+        let attributes = composite.attributes.iter().zip(1..).filter_map(|(attribute, number)| Some((attribute.as_ref()?, number)));
+        attributes.for_each(|(attribute, number)| add(ty.schema, &ty.name, "USER-DEFINED TYPE", number, attribute.ty));
+    }
+    for routine in cx.view.routines().filter(|routine| cx.rights().on_function(routine.id)) {
+        let types = std::iter::once(routine.returns).chain(routine.parameters.iter().map(|parameter| parameter.ty));
+        types.zip(0..).for_each(|(ty, number)| add(routine.schema, &format!("{}_{}", routine.name, routine.id), "ROUTINE", number, ty));
+    }
     out
 }
 

@@ -151,5 +151,7 @@ fn check_constraints(cx: &Cx<'_>) -> Vec<Row> {
         row![database, cx.view.schema_name(r.schema), c.name(), text.trim_start_matches("CHECK ")]
     });
     let not_null = not_nulls(cx).map(|(r, name, c)| row![database, cx.view.schema_name(r.schema), name, format!("{} IS NOT NULL", c.name)]);
-    checks.chain(not_null).chain(super::domains::checks(cx)).collect()
+    // Tables that inherit a check have it under the same name.
+    let distinct: std::collections::BTreeSet<Row> = checks.chain(not_null).chain(super::domains::checks(cx)).collect();
+    distinct.into_iter().collect()
 }

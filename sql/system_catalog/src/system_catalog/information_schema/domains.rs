@@ -1,6 +1,6 @@
 //! Types that users make, as the standard divides them: domains, structured types and their attributes.
 
-use super::{cells, data_type, digits, sparse, type_facts};
+use super::{cells, data_type, digits, exact_data_type, sparse, type_facts};
 use crate::catalog::types::{DomainDescriptor, TypeDescriptor};
 use crate::system_catalog::Cx;
 use crate::system_catalog::cells::{Row, row, yes_no};
@@ -60,7 +60,7 @@ pub(crate) fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
 }
 
 /// Schema and name of a type.
-fn place<'c>(cx: &'c Cx<'_>, ty: DataType) -> (Option<&'c str>, Option<String>) {
+pub(super) fn place<'c>(cx: &'c Cx<'_>, ty: DataType) -> (Option<&'c str>, Option<String>) {
     let found = cx.view.type_place(ty);
     (found.as_ref().and_then(|(schema, _)| cx.view.schema_name(*schema)), found.map(|(_, name)| name))
 }
@@ -99,6 +99,7 @@ fn domains(cx: &Cx<'_>) -> Vec<Row> {
             dtd_identifier: "1",
         };
         cells.extend(type_facts(domain.base, domain.typmod));
+        cells.extend(super::columns::collation_facts(cx, cx.view.catalog.domain_collation(ty.ty)));
         sparse("domains", cells)
     };
     cx.view.domains().map(domain).collect()
@@ -110,7 +111,7 @@ fn attributes(cx: &Cx<'_>) -> Vec<Row> {
     for (ty, composite) in cx.view.composites() {
         for (attribute, number) in composite.attributes.iter().zip(1_u32..) {
             let Some(attribute) = attribute else { continue };
-            let (of, name) = udt(cx, attribute.ty);
+            let (of, name) = place(cx, attribute.ty);
             let mut cells = cells! {
                 udt_catalog: database,
                 udt_schema: cx.view.schema_name(ty.schema),
@@ -118,14 +119,15 @@ fn attributes(cx: &Cx<'_>) -> Vec<Row> {
                 attribute_name: &*attribute.name,
                 ordinal_position: number as i32,
                 is_nullable: yes_no(true),
-                data_type: data_type(attribute.ty),
+                data_type: exact_data_type(attribute.ty),
                 attribute_udt_catalog: database,
                 attribute_udt_schema: of,
                 attribute_udt_name: name,
                 dtd_identifier: digits(number),
                 is_derived_reference_attribute: "NO",
             };
-            cells.extend(type_facts(attribute.ty, attribute.typmod));
+            let (base, typmod) = super::below_domain(attribute.ty, attribute.typmod);
+            cells.extend(type_facts(base, typmod));
             cells.extend(super::columns::collation_facts(cx, cx.view.catalog.field_collation(ty.ty, &attribute.name)));
             out.push(sparse("attributes", cells));
         }

@@ -17,10 +17,12 @@ use super::updatable::{Changes, DELETE, INSERT, UPDATE};
 use super::view::{Class, shown_columns};
 use super::view_usage;
 use crate::catalog::descriptor::*;
+use crate::catalog::pinned::{self, Definition};
 use crate::functions::TypeFacts;
 use crate::rights::ObjectKind;
 use crate::types::own::{self, Shape};
 use crate::types::{DataType, Datum, NO_TYPMOD, format_type};
+use std::collections::BTreeSet;
 
 /// Rows of the views of this schema.
 pub(crate) fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
@@ -72,7 +74,11 @@ fn below_domain(ty: DataType, typmod: i32) -> (DataType, i32) {
 
 /// `data_type`: the SQL name, `ARRAY` for arrays.
 fn data_type(ty: DataType) -> String {
-    let ty = below_domain(ty, NO_TYPMOD).0;
+    exact_data_type(below_domain(ty, NO_TYPMOD).0)
+}
+
+/// The same where a domain counts as a user's type.
+fn exact_data_type(ty: DataType) -> String {
     if !ty.is_domain() && ty.element().is_some() && ty.len() == -1 {
         return "ARRAY".into();
     }
@@ -168,7 +174,9 @@ fn objects(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
         "view_table_usage" => {
             let mut out = vec![];
             for (r, v) in cx.views() {
-                for read in v.depends_on.iter().filter_map(|oid| view.class(*oid)) {
+                // `depends_on` also has what the views below it read.
+                let named: BTreeSet<Oid> = pinned::relations(Definition::Query, &v.query).into_iter().map(|read| read.oid).collect();
+                for read in named.into_iter().filter_map(|oid| view.class(oid)) {
                     let (from, to) = (view.schema_name(r.schema), view.schema_name(read.schema()));
                     out.push(row![catalog, from, &r.name, catalog, to, read.name()]);
                 }
@@ -185,7 +193,7 @@ fn objects(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
         }
         "data_type_privileges" => type_descriptors(cx),
         "sequences" => {
-            let own = |(r, _): &(&RelationDescriptor, &SequenceDescriptor)| !is_identity_sequence(cx, r);
+            let own = |(r, _): &(&RelationDescriptor, &SequenceDescriptor)| !view.is_identity_sequence(r);
             let row = |(r, s): (&RelationDescriptor, &SequenceDescriptor)| {
                 let bits = i32::from(s.ty.len()) * 8;
                 let [start, min, max, step] = [s.start, s.min, s.max, s.increment].map(|n| n.to_string());
@@ -222,14 +230,6 @@ fn type_descriptors(cx: &Cx<'_>) -> Vec<Row> {
         }
     }
     out
-}
-
-/// Whether an identity column owns the sequence.
-fn is_identity_sequence(cx: &Cx<'_>, relation: &RelationDescriptor) -> bool {
-    let RelationKind::Sequence(s) = &relation.kind else { return false };
-    s.owned_by.is_some_and(|(table, column)| {
-        cx.view.catalog.relations.get(&table).and_then(|r| cx.view.shown(r).table()?.column(r.attnum(column))?.identity).is_some()
-    })
 }
 
 /// Roles whose privileges the user has.

@@ -1,7 +1,7 @@
 //! Functions and their parameters, read from `pg_proc`.
 
-use super::domains::udt;
-use super::{cells, data_type, digits, sparse};
+use super::domains::place;
+use super::{cells, digits, exact_data_type, sparse};
 use crate::catalog::routine::{Language, Parameter};
 use crate::system_catalog::Cx;
 use crate::system_catalog::cells::{Row, yes_no};
@@ -52,6 +52,8 @@ fn routine(cx: &Cx<'_>, proc: &Row) -> Row {
         Some(Language::Internal) | None => "INTERNAL",
     };
     let strict = proc.get(12).and_then(Datum::as_bool).unwrap_or(false);
+    let is_function = letter(9) != b'p';
+    let (type_schema, type_name) = if is_function { place(cx, returns) } else { (None, None) };
     sparse(
         "routines",
         cells! {
@@ -62,18 +64,18 @@ fn routine(cx: &Cx<'_>, proc: &Row) -> Row {
             routine_schema: schema,
             routine_name: name,
             routine_type: [(b'f', "FUNCTION"), (b'p', "PROCEDURE")].into_iter().find(|kind| kind.0 == letter(9)).map(|kind| kind.1),
-            data_type: (letter(9) != b'p').then(|| data_type(returns)),
-            type_udt_catalog: database,
-            type_udt_schema: udt(cx, returns).0,
-            type_udt_name: returns.typname(),
-            dtd_identifier: "0",
+            data_type: is_function.then(|| exact_data_type(returns)),
+            type_udt_catalog: is_function.then_some(database),
+            type_udt_schema: type_schema,
+            type_udt_name: type_name,
+            dtd_identifier: is_function.then_some("0"),
             routine_body: if language == "SQL" { "SQL" } else { "EXTERNAL" },
             routine_definition: proc.get(25).filter(|_| own.is_none_or(|own| cx.rights().has(own.owner))).cloned(),
             external_language: language,
             parameter_style: "GENERAL",
             is_deterministic: yes_no(letter(14) == b'i'),
             sql_data_access: "MODIFIES",
-            is_null_call: yes_no(strict),
+            is_null_call: is_function.then(|| yes_no(strict)),
             schema_level_routine: "YES",
             max_dynamic_result_sets: 0,
             security_type: if own.is_some_and(|own| own.options.security_definer) { "DEFINER" } else { "INVOKER" },
@@ -94,6 +96,7 @@ fn parameters(cx: &Cx<'_>, proc: &Row) -> Vec<Row> {
             b'b' => "INOUT",
             _ => "IN",
         };
+        let (udt_schema, udt_name) = place(cx, ty);
         sparse(
             "parameters",
             cells! {
@@ -105,10 +108,10 @@ fn parameters(cx: &Cx<'_>, proc: &Row) -> Vec<Row> {
                 is_result: "NO",
                 as_locator: "NO",
                 parameter_name: (!parameter.is_empty()).then_some(parameter),
-                data_type: data_type(ty),
+                data_type: exact_data_type(ty),
                 udt_catalog: database,
-                udt_schema: udt(cx, ty).0,
-                udt_name: ty.typname(),
+                udt_schema: udt_schema,
+                udt_name: udt_name,
                 dtd_identifier: digits(i + 1),
                 parameter_default: own.and_then(|own| cx.view.default_of(own.parameters.get(i)?)),
             },

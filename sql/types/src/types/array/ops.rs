@@ -132,11 +132,10 @@ impl Array {
             return Ok(self.clone());
         }
         let (a, b) = (self.dims.len(), other.dims.len());
-        let lengths = |dims: &[(i32, i32)]| dims.iter().map(|d| d.0).collect::<Vec<_>>();
         let _claim = limits::reserve_array(self.elements.len() + other.elements.len(), 0)?;
         let add = |x: i32, y: i32| x.checked_add(y).ok_or_else(too_large);
         let dims = if a == b {
-            if lengths(&self.dims[1..]) != lengths(&other.dims[1..]) {
+            if self.dims[1..] != other.dims[1..] {
                 return Err(incompatible("Arrays with differing element dimensions are not compatible for concatenation."));
             }
             let mut dims = self.dims.clone();
@@ -144,7 +143,7 @@ impl Array {
             dims
         } else if a == b + 1 || b == a + 1 {
             let (outer, inner) = if a > b { (self, other) } else { (other, self) };
-            if lengths(&outer.dims[1..]) != lengths(&inner.dims) {
+            if outer.dims[1..] != inner.dims {
                 return Err(incompatible("Arrays with differing dimensions are not compatible for concatenation."));
             }
             let mut dims = outer.dims.clone();

@@ -427,7 +427,8 @@ fn parse_tid(text: &str) -> Result<Other> {
         if let Some(hex) = text.trim().strip_prefix("(0x") {
             return parse_row_key(hex.strip_suffix(')')?);
         }
-        let (block, place) = text.trim().strip_prefix('(')?.strip_suffix(')')?.split_once(',')?;
+        // PostgreSQL ignores text around the parentheses, and DuckDB relies on that: it sends quotes.
+        let (block, place) = text.split_once('(')?.1.split_once(')')?.0.split_once(',')?;
         Some(Other::Tid(parse_integer::<i64>(block, "tid").ok()?.try_into().ok()?, place.trim().parse().ok()?))
     };
     read().ok_or_else(|| bad_syntax("tid", text))

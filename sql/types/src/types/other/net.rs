@@ -131,10 +131,17 @@ impl Inet {
                 let parts: Vec<String> = a.octets()[..kept].iter().map(u8::to_string).collect();
                 format!("{}/{}", parts.join("."), self.bits)
             }
-            IpAddr::V6(_) => format!("{}/{}", self.host_text(), self.bits),
+            IpAddr::V6(a) => {
+                // Zero groups at the end are left out if the prefix ends before them.
+                let kept = &a.segments()[..usize::from(self.bits.div_ceil(16)).max(2)];
+                match kept.contains(&0) {
+                    true => format!("{}/{}", self.host_text(), self.bits),
+                    false => format!("{}/{}", kept.iter().map(|group| format!("{group:x}")).collect::<Vec<_>>().join(":"), self.bits),
+                }
+            }
         }
     }
-    pub(super) fn write_binary(&self, kind: Kind, out: &mut Vec<u8>) {
+    pub(crate) fn write_binary(&self, kind: Kind, out: &mut Vec<u8>) {
         let (family, length) = if self.address.is_ipv4() { (2, 4) } else { (3, 16) };
         out.extend([family, self.bits, u8::from(kind == Kind::Cidr), length]);
         match self.address {
