@@ -23,6 +23,7 @@ mod disk_full;
 mod domicile;
 mod drivers;
 mod encryption_at_rest;
+mod enumerations;
 mod everyday;
 mod failover;
 mod follow_load;
