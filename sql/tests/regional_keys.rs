@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use meridian_txn::solo::REGIONS;
+use meridian_txn::solo::{NetworkFaults, REGIONS};
 use tokio::time::{Instant, sleep};
 
 use crate::client::{Client, Gateways, simulated};
@@ -223,6 +223,25 @@ fn a_locking_clause_outside_a_block_waits_for_a_holder_in_another_region() {
             };
             let (written, read) = tokio::join!(holder, value(&mut europe, statement));
             assert_eq!(read, written, "{statement}");
+        }
+    });
+}
+
+/// The end of a transaction waits for the release of its locks unless their region is far. One slow trip does not make it far.
+#[test]
+fn locks_in_a_near_region_are_free_after_a_transaction_with_slow_trips() {
+    simulated(async {
+        let schema = "create table total (id int primary key); insert into total values (1)";
+        let (gateways, [mut america, mut europe, _]) = three_regions(schema).await;
+        let set_delay = |delay_ms_max| gateways.cluster.set_network(NetworkFaults { delay_ms_max, ..Default::default() });
+        europe.all("begin; select from total for update; commit").await;
+        for round in 0..10 {
+            set_delay(100);
+            europe.all("begin; select from total for update").await;
+            set_delay(8);
+            europe.all("rollback").await;
+            let free = value(&mut america, "select count(*) from (select from total for update skip locked) t").await;
+            assert_eq!(free, 1, "round {round}");
         }
     });
 }

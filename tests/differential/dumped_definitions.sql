@@ -57,3 +57,14 @@ insert into of_doubled values (8, default);
 select (select max(min(a)) from (values (1)) v) from single;
 select 1 from single, lateral (select max(single.a) from (values (1)) v) s;
 select (select max(min(a) + n) from (values (1)) v (n)) from single;
+
+-- A row constructor in a conversion takes the column's type.
+create type labelled as (n int, label text);
+alter table single alter a type labelled using row(a, 'x');
+select a from single order by b;
+
+-- Byte order cannot serve a collation under which different bytes are equal.
+create collation caseless (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
+create table named (n text collate caseless);
+create index on named (n text_pattern_ops);
+create index on named (n collate "C" text_pattern_ops);

@@ -77,3 +77,11 @@ select pg_get_expr(adbin, adrelid) from pg_attrdef where adrelid = 'felt'::regcl
 -- A user's function of such a name stays callable.
 create function cash_in(amount int) returns int return amount + 1;
 select cash_in(1);
+
+-- Input that names objects.
+select 'user root=r*w/root'::aclitem;
+select 'root=rY'::aclitem;
+select 'nobody_at_all=r/root'::aclitem;
+select 'abs'::regprocedure;
+select 'abs(int'::regprocedure;
+select '+'::regoperator;

@@ -79,3 +79,8 @@ select pg_stat_get_db_numbackends(oid) > 0 from pg_database where datname = curr
 select set_config('bytea_output', 'hex', false) from pg_show_all_settings() where name = 'bytea_output';
 select age(pg_current_xact_id()::xid);
 drop table counted;
+
+-- The rows of functions have the names of their output parameters.
+select to_json(pg_identify_object('pg_class'::regclass, 'pg_class'::regclass, 0));
+select count(*) from pg_tablespace t, pg_ls_tmpdir(t.oid) where t.spcname <> 'pg_global';
+select '"(0,0)"'::tid;

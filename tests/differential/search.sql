@@ -46,3 +46,13 @@ select to_tsvector('klingon', 'x');
 select websearch_to_tsquery('simple', 'abc <-> def'), websearch_to_tsquery('simple', 'a<b -. c -.d :e'), websearch_to_tsquery('simple', ', or a .or b');
 -- A headline of json keeps the order of keys, and repeated ones.
 select ts_headline('english', '{"zebra": "fat \"cats\"", "cat": [1.50, "a cat\\"], "zebra" : null}'::json, 'cat'::tsquery);
+
+-- ts_stat
+create table counted_text (v tsvector);
+insert into counted_text values ('fat:1A,4 cat:2B'), ('fat:3 rat'), (null), ('');
+select * from ts_stat('select v from counted_text');
+select * from ts_stat('select v from counted_text;', 'aB') order by word;
+select * from ts_stat('table counted_text -- all', 'x') order by word;
+select w.word, nentry from (values ('fat')) d (w), ts_stat(format('select %L::tsvector', d.w)) w;
+select * from ts_stat('select 1');
+select * from ts_stat(null);

@@ -23,3 +23,17 @@ set timezone = 'Asia/Kolkata';
 select timestamp '2020-01-01' at time zone 'IST', timestamptz '2020-01-01 00:00+00' at time zone 'ist', timetz '12:00+00' at time zone 'IST';
 select timestamptz '2020-01-01 00:00+00' at time zone z, date_trunc('day', timestamptz '2020-01-01 20:00+00', z) from (values ('IST'), ('CET'), ('Asia/Tokyo')) v (z);
 select make_timestamptz(2020, 1, 1, 0, 0, 0, 'IST');
+
+-- `*=` tells equal values apart, so it must see whole groups.
+create type paid_amount as (n numeric);
+create table paid (id int, a paid_amount);
+insert into paid values (1, row(1.0)), (2, row(1.00));
+select count(*) from paid group by a having a *= row(1.0)::paid_amount;
+select id, n from (select id, a, count(*) over (partition by a) as n from paid) p where a *= row(1.0)::paid_amount;
+
+-- Printed forms.
+create table checked_once (a int constraint positive check (a > 0));
+create domain small_number as int constraint below_ten check (value < 10);
+select check_clause from information_schema.check_constraints where constraint_name in ('positive', 'below_ten') order by 1;
+create view unnamed as select * from (select id from paid), (select a from checked_once) where id = a;
+select pg_get_viewdef('unnamed');

@@ -52,6 +52,8 @@ CREATE INDEX ON item (title, place, sizes, weeks);
 CREATE UNIQUE INDEX item_name ON item (name);
 ALTER TABLE item REPLICA IDENTITY USING INDEX item_name;
 CREATE STATISTICS app.item_statistics ON size, (weight(size) + id) FROM item;
+COMMENT ON COLLATION app.swedish IS 'a collation';
+COMMENT ON STATISTICS app.item_statistics IS 'a statistics object';
 COMMENT ON INDEX item_weight IS 'an index';
 COMMENT ON CONSTRAINT item_pkey ON item IS 'a constraint';
 INSERT INTO item (name, title, size, sizes, amounts, parcel, parcels, place, days, weeks, fits)
@@ -95,6 +97,7 @@ CREATE EVENT TRIGGER noted ON ddl_command_end EXECUTE FUNCTION noted();
 CREATE PROCEDURE sell(day int) BEGIN ATOMIC INSERT INTO sale VALUES (1, 'large', day); UPDATE item SET title = 'sold' WHERE id = 1; END;
 ALTER TABLE sale ENABLE ROW LEVEL SECURITY;
 CREATE POLICY own ON sale TO clerk USING (item IN (SELECT id FROM item WHERE size = 'small'));
+COMMENT ON POLICY own ON sale IS 'a policy';
 GRANT SELECT ON sale TO clerk;
 CREATE VIEW app.report AS
 SELECT i.name, (i.parcel).size, i.size::size::int AS weight, u.source, span(1, 3) AS days, 'item'::regclass AS class, 'size'::regtype AS type,

@@ -35,7 +35,7 @@ file_tests! {
     dml dml_targets domains dumped_definitions enums errors evaluation_order event_triggers exclusion execute_arguments expression_types extension_edges
     extensions folded_modifiers foreign_key_to_partition from_items fuzzystrmatch grammar hidden_names identity inherited_constraints
     intarray introspection inverted joins jsonpath keys_in_combination large_writes layout_orders locale_ascii locale_indexes locale_language
-    locale_partitions loops ltree merge_inheritance merge_moved_rows migrations modifiers_and_order network newer_function_names
+    locale_partitions lock_table_only same_table_names user_aggregate_order loops ltree merge_inheritance merge_moved_rows migrations modifiers_and_order network newer_function_names
     nondeterministic_keys notations_and_types number_limits numbers object_comments old_dumps once output_and_input_forms overridden_functions padded_attributes page_writes
     parameter_places parameter_types partition_column_order partition_foreign_keys partition_keys_dropped partitions patterns plans publications
     point_statements policies policies_by_reads prepared_literals printed_definitions printed_table_functions privilege_boundaries

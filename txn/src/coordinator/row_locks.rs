@@ -107,7 +107,9 @@ impl Txn {
         }
         let (router, mut spans) = (&self.gateway.router, std::mem::take(&mut self.locked));
         if self.far_delay.is_some_and(|delay| delay > RELEASE_DISTANCE_MAX) {
-            router.release_locks(self.attempt, spans.extract_if(.., |span| router.distance_of(&span.start).regions > 0).collect());
+            // The few trips of this transaction may all have been slow because a node was busy.
+            let is_distant = |span: &mut Span| router.is_farther_than(&span.start, RELEASE_DISTANCE_MAX);
+            router.release_locks(self.attempt, spans.extract_if(.., is_distant).collect());
         }
         Release(router.release_locks(self.attempt, spans))
     }

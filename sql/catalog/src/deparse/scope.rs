@@ -24,10 +24,12 @@ pub struct Scope<'s> {
 }
 
 /// A relation in FROM.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct ScopeRelation {
     /// How the text calls it.
     pub name: String,
+    /// The schema by which the text may qualify that name.
+    pub schema: Option<String>,
     /// How it is shown: no two relations in sight are called the same.
     pub shown: String,
     /// Its columns.
@@ -94,7 +96,7 @@ impl ScopeRelation {
                 // Within a subquery, stored text qualifies the columns of the query around it.
                 Expr::Identifier(name) if !has_relations => *name = shown(name).unwrap_or_else(|| name.clone()),
                 Expr::CompoundIdentifier(parts) if !is_shadowed => {
-                    if let [.., table, column] = &parts[..]
+                    if let [table, column] = &parts[..]
                         && let Some(column) = shown(column).filter(|_| table.value == self.name)
                     {
                         *parts = vec![identifier(&self.shown), column];
@@ -112,7 +114,7 @@ impl<'s> Scope<'s> {
     pub fn seeing(&self, positions: Range<usize>) -> Scope<'s> {
         let relation = |(at, relation): (usize, &ScopeRelation)| match positions.contains(&at) {
             true => relation.clone(),
-            false => ScopeRelation { name: String::new(), shown: relation.shown.clone(), columns: vec![], listed: false },
+            false => ScopeRelation { shown: relation.shown.clone(), ..ScopeRelation::default() },
         };
         let relations: Vec<ScopeRelation> = self.relations.iter().enumerate().map(relation).collect();
         let columns = || relations.iter().flat_map(|relation| &relation.columns);
@@ -124,9 +126,10 @@ impl<'s> Scope<'s> {
     /// A column, and the relation that is shown with it.
     pub fn find(&self, parts: &[Ident]) -> Option<(Option<&str>, &ScopeColumn)> {
         let (column, table) = parts.split_last()?;
-        let table = table.last().map(|t| t.value.as_str());
+        let (schema, table) = (table.iter().nth_back(1).map(|s| &s.value), table.last().map(|t| t.value.as_str()));
         let merged = self.merged.iter().find(|c| table.is_none() && c.name == column.value).map(|c| (None, c));
-        let here = self.relations.iter().filter(|r| table.is_none_or(|t| r.name == t));
+        let here =
+            self.relations.iter().filter(|r| table.is_none_or(|t| r.name == t) && schema.is_none_or(|s| r.schema.as_ref() == Some(s)));
         let mut columns = here.flat_map(|r| r.columns.iter().map(move |c| (Some(r.shown.as_str()), c)));
         merged.or_else(|| columns.find(|c| c.1.name == column.value)).or_else(|| self.outer?.find(parts))
     }

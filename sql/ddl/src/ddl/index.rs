@@ -181,6 +181,15 @@ impl DdlRun<'_> {
             {
                 out.collations.insert(place, collation);
             }
+            if let Some(class) = out.classes.get(&place).filter(|class| class.ends_with("_pattern_ops")) {
+                let of_column = || table.column(column)?.collation.as_ref().filter(|_| element.collation.is_none());
+                let collation = out.collations.get(&place).or_else(of_column);
+                let order = collation.and_then(|name| crate::catalog::collation::order(self.catalog(), self.database, name));
+                if order.is_some_and(|order| !order.deterministic) {
+                    let message = format!("nondeterministic collations are not supported for operator class \"{class}\"");
+                    return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message));
+                }
+            }
             // PostgreSQL: NULLs sort as if larger than anything.
             let nulls_first = element.nulls_first.unwrap_or(element.descending);
             out.keys.push(IndexKey { column, descending: element.descending, nulls_first });

@@ -110,6 +110,9 @@ impl DdlRun<'_> {
     ) -> Result<()> {
         let mut relation = self.relation(table)?;
         let Some(descriptor) = relation.table().cloned() else {
+            if relation.partition.is_some() {
+                return Err(SqlError::unsupported("a statistics object of a partition").hint("Create it on the partitioned table."));
+            }
             let message = format!("cannot define statistics for relation \"{}\"", relation.name);
             let kind = if matches!(relation.kind, RelationKind::Sequence(_)) { "sequences" } else { "views" };
             return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, message).detail(format!("This operation is not supported for {kind}.")));

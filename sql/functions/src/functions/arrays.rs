@@ -57,6 +57,9 @@ fn fill(types: &[DataType], x: &[Datum]) -> Result<Datum> {
         return Err(SqlError::new(SqlState::ARRAY_SUBSCRIPT_ERROR, "wrong number of array subscripts")
             .detail("Dimension array must be one dimensional."));
     }
+    if lengths.elements.iter().chain(lowers.iter().flat_map(|l| &l.elements)).any(Datum::is_null) {
+        return null("dimension values cannot be null");
+    }
     if let Some(l) = lowers
         && l.elements.len() != lengths.elements.len()
     {
@@ -73,9 +76,6 @@ fn fill(types: &[DataType], x: &[Datum]) -> Result<Datum> {
     let mut total = 1i64;
     for (i, n) in lengths.elements.iter().enumerate() {
         let lower = lowers.map_or(&Datum::Int4(1), |l| &l.elements[i]);
-        if matches!(n, Datum::Null) || matches!(lower, Datum::Null) {
-            return null("dimension values cannot be null");
-        }
         let n = i4(n)?;
         if n < 0 {
             return err(SqlState::PROGRAM_LIMIT_EXCEEDED, format!("array size exceeds the maximum allowed ({MAX_ELEMENTS})"));

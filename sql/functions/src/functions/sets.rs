@@ -4,13 +4,16 @@
 //! `generate_series` alone can give more rows than its arguments have bytes, so it is also there as an iterator ([`lazy`]): the
 //! executor pulls from it as far as somebody wants rows. Every other set is at most as long as its argument.
 
-use super::args::{Entry, array, boolean, i8, interval, invalid, numeric, text, timestamp};
+use super::args::{Entry, array, boolean, err, i8, interval, invalid, numeric, text, timestamp};
 use super::datetime::known_zone;
 use super::numeric::num;
 use super::{EvalContext, FunctionBody, FunctionDef};
-use crate::error::Result;
+use crate::error::{Result, SqlState};
 use crate::types::datetime as dt;
 use crate::types::{DataType, Datum, Interval, Numeric};
+
+const DEFAULT_TABLESPACE: u32 = 1663;
+const GLOBAL_TABLESPACE: u32 = 1664;
 
 /// The values of a set, computed as they are taken.
 pub type LazyRows = Box<dyn Iterator<Item = Result<Datum>> + Send>;
@@ -189,7 +192,10 @@ pub(super) const ENTRIES: &[Entry] = &[
     set("generate_series_timestamptz_at_zone", |_, x, e| all(timestamps(x, None)?, e)),
     // The files of `exec::spill` have no names, so their directory lists nothing.
     set("pg_ls_tmpdir_noargs", |_, _, _| Ok(())),
-    set("pg_ls_tmpdir_1arg", |_, _, _| Ok(())),
+    set("pg_ls_tmpdir_1arg", |_, x, _| match x[0].as_oid().unwrap_or_default() {
+        DEFAULT_TABLESPACE | GLOBAL_TABLESPACE => Ok(()),
+        other => err(SqlState::UNDEFINED_OBJECT, format!("tablespace with OID {other} does not exist")),
+    }),
     set("pg_expandarray", |_, x, e| expand_array(x, e)),
     set("generate_subscripts", |_, x, e| subscripts(x, e)),
     set("generate_subscripts_nodir", |_, x, e| subscripts(x, e)),

@@ -6,13 +6,13 @@ pub(super) mod acl;
 pub(super) mod information_schema;
 pub(super) mod objects;
 
-use super::args::{Entry, boolean, err, i4, i8, oid, opt, s, text, txt};
+use super::args::{Entry, array, boolean, err, i4, i8, oid, opt, s, text, text_array, txt};
 use super::strings::t;
-use super::{EvalContext, FunctionBody};
+use super::{EvalContext, FunctionBody, functions_named, output_columns};
 use crate::encoding::Encoding;
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::release::Release;
-use crate::types::{CastContext, DataType, Datum, apply_cast, find_cast, format_type, format_typed, type_by_name};
+use crate::types::{CastContext, DataType, Datum, Record, apply_cast, find_cast, format_type, format_typed, type_by_name};
 
 /// What `version()` answers: drivers read the number behind "PostgreSQL".
 pub const VERSION: &str = concat!("PostgreSQL 15.0 (Meridian ", env!("CARGO_PKG_VERSION"), ")");
@@ -32,7 +32,16 @@ const fn window(key: &'static str) -> Entry {
 
 /// Asks the catalog by the function's SQL name.
 pub(super) fn ask(ctx: &EvalContext<'_>, name: &str, x: &[Datum]) -> Result<Datum> {
-    ctx.catalog.system_function(name, x).unwrap_or_else(|| Err(SqlError::unsupported(format!("function {name}"))))
+    let answer = ctx.catalog.system_function(name, x).unwrap_or_else(|| Err(SqlError::unsupported(format!("function {name}"))))?;
+    let Datum::Record(fields) = &answer else { return Ok(answer) };
+    // A row has the names and types of the function's output parameters.
+    match functions_named(name).first().map(output_columns).filter(|columns| columns.len() == fields.len()) {
+        Some(columns) => {
+            let names = array(&text_array(columns.iter().map(|column| column.0)))?.clone();
+            Ok(Datum::Record(Record::anonymous(fields.to_vec(), columns.iter().map(|column| column.1), Some(names))))
+        }
+        None => Ok(answer),
+    }
 }
 
 fn relation_named(ctx: &EvalContext<'_>, name: &str) -> Result<Option<u32>> {

@@ -17,7 +17,7 @@ use crate::catalog::descriptor::{Oid, RelationDescriptor, RelationKind};
 use crate::catalog::locality::local_reads;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError, SqlState};
-use crate::front::statement::{RightsStatement, SettingValue};
+use crate::front::statement::{LockedTable, RightsStatement, SettingValue};
 use crate::front::{self, Ddl, Parsed, Statement, TransactionModes};
 use crate::plan::bind::reader_of;
 use crate::rights::check::{denied, refused, word};
@@ -410,18 +410,12 @@ impl Session {
     }
 
     /// LOCK TABLE.
-    pub(super) async fn lock_tables(
-        &mut self,
-        tables: &[ast::ObjectName],
-        mode: &str,
-        nowait: bool,
-        sink: &mut dyn ResultSink,
-    ) -> Result<()> {
+    pub(super) async fn lock_tables(&mut self, tables: &[LockedTable], mode: &str, nowait: bool, sink: &mut dyn ResultSink) -> Result<()> {
         if !self.is_in_block() {
             return Err(SqlError::new(SqlState::NO_ACTIVE_SQL_TRANSACTION, "LOCK TABLE can only be used in transaction blocks"));
         }
         for table in tables {
-            let relation = self.relation(table).await?;
+            let relation = self.relation(&table.name).await?;
             let catalog = self.catalog_of_rights().await?;
             let relation = catalog.relations.get(&relation.id).cloned().unwrap_or(relation);
             let enough = match mode {

@@ -470,8 +470,17 @@ fn explain(r: &mut Reader<'_>) -> Result<Statement> {
 fn lock(r: &mut Reader<'_>) -> Result<Statement> {
     r.at += 1;
     r.accept(&["table"]);
-    r.accept(&["only"]);
-    let tables = r.object_names()?;
+    let mut tables = vec![];
+    loop {
+        let only = r.accept(&["only"]);
+        tables.push(LockedTable { name: r.object_name()?, only });
+        if !only {
+            r.accept_token(&Token::Mul);
+        }
+        if !r.accept_token(&Token::Comma) {
+            break;
+        }
+    }
     let mut mode = "access exclusive".to_owned();
     if r.accept(&["in"]) {
         let mut words = Vec::new();

@@ -136,7 +136,7 @@ pub enum Statement {
     /// `LOCK TABLE a, b IN … MODE`
     LockTable {
         /// Tables.
-        tables: Vec<ast::ObjectName>,
+        tables: Vec<LockedTable>,
         /// `access share` … `access exclusive`.
         mode: String,
         /// NOWAIT.
@@ -454,4 +454,12 @@ impl Default for ExplainOptions {
         let format = ExplainFormat::Text;
         ExplainOptions { analyze: false, verbose: false, costs: true, timing: true, summary: None, buffers: false, settings: false, format }
     }
+}
+
+/// A relation that `LOCK TABLE` names.
+#[derive(Clone, Debug)]
+pub struct LockedTable {
+    pub name: ast::ObjectName,
+    /// `ONLY`: without the tables that inherit from it.
+    pub only: bool,
 }

@@ -31,7 +31,7 @@ fn printed(cx: &Cx<'_>, relation: &RelationDescriptor, policy: &Policy, text: Op
     let called = |c: &ColumnDescriptor| policy.called.get(&c.id).unwrap_or(&c.name).clone();
     let named =
         columns.iter().filter(|c| !c.hidden).map(|c| ScopeColumn { name: called(c), shown: c.name.clone(), ty: Some(c.ty) }).collect();
-    let table = ScopeRelation { name: policy.table.clone(), shown: relation.name.clone(), columns: named, listed: false };
+    let table = ScopeRelation { name: policy.table.clone(), shown: relation.name.clone(), columns: named, schema: None, listed: false };
     let around = Scope { relations: vec![table], ..Scope::default() };
     let queries = Innermost(QueryPrinter { view: &cx.view, pretty: false });
     let print = |printer: &Printer<'_>, text: &String| {

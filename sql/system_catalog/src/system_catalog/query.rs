@@ -258,7 +258,7 @@ impl QueryPrinter<'_> {
             let cycle = Cycle::of(&cte.query).map(|cycle| [cycle.mark, cycle.path]);
             columns.extend(search.into_iter().chain(cycle.into_iter().flatten()).map(|name| ScopeColumn::new(name.value, None)));
             let name = cte.alias.name.value.clone();
-            scope.queries.push(ScopeRelation { shown: name.clone(), name, columns, listed: false });
+            scope.queries.push(ScopeRelation { shown: name.clone(), name, columns, schema: None, listed: false });
         }
         Some(scope)
     }

@@ -26,7 +26,7 @@ impl QueryPrinter<'_> {
         reserve(&mut scope.relations, &merged);
         // The relations inside a join with an alias are out of sight, but the query has more than one.
         if from.iter().any(|item| matches!(item.relation, TableFactor::NestedJoin { alias: Some(_), .. })) {
-            scope.relations.push(ScopeRelation { name: String::new(), shown: String::new(), columns: vec![], listed: false });
+            scope.relations.push(ScopeRelation::default());
         }
         Some(scope)
     }
@@ -59,8 +59,11 @@ impl QueryPrinter<'_> {
             return self.add(table_with_joins, scope);
         }
         let mut relation = self.relation_of(factor, scope)?;
-        // Only their schemas tell two relations of one name apart.
-        if scope.relations.iter().any(|other| other.name == relation.name) {
+        if matches!(factor, TableFactor::Derived { alias: None, .. }) {
+            // No text can name it.
+            relation.name.clear();
+        } else if scope.relations.iter().any(|other| other.name == relation.name && other.schema.is_none()) {
+            // Only their schemas tell two relations of one name apart.
             return None;
         }
         relation.resolve_clashes();
@@ -104,7 +107,7 @@ impl QueryPrinter<'_> {
         let listed = alias.is_some_and(|alias| !alias.columns.is_empty()) && !renamed;
         let name = alias.map_or_else(|| own_name.clone(), |alias| alias.name.value.clone());
         let shown = if renamed { own_name } else { name.clone() };
-        Some(ScopeRelation { name, shown, columns, listed })
+        Some(ScopeRelation { name, schema: None, shown, columns, listed })
     }
 
     /// A pinned relation with its present columns.
@@ -124,7 +127,8 @@ impl QueryPrinter<'_> {
             return None;
         }
         let shown = if pinned.aliased { &pinned.name } else { &relation.name }.clone();
-        Some(ScopeRelation { name: pinned.name.clone(), shown, columns, listed: pinned.columns.iter().any(|column| column.aliased) })
+        let (schema, listed) = ((!pinned.aliased).then(|| pinned.schema.clone()), pinned.columns.iter().any(|column| column.aliased));
+        Some(ScopeRelation { name: pinned.name.clone(), schema, shown, columns, listed })
     }
 
     /// The relation that a name in FROM means.
@@ -165,7 +169,7 @@ impl QueryPrinter<'_> {
             }
             let right = relations.next()?;
             let columns_so_far = std::mem::take(&mut columns);
-            let left = ScopeRelation { name: String::new(), shown: String::new(), columns: columns_so_far, listed: false };
+            let left = ScopeRelation { columns: columns_so_far, ..ScopeRelation::default() };
             let names = match at.checked_sub(1).and_then(|at| item.joins.get(at)) {
                 Some(join) => merged(&join.join_operator, std::slice::from_ref(&left), std::slice::from_ref(right))?,
                 None => vec![],

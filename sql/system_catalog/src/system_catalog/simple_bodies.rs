@@ -21,7 +21,7 @@ fn query(view: &View, routine: &Routine, text: &str) -> Option<(Box<ast::Query>,
     references::show_with(&mut query, &|value, ty| view.object_text(value, ty));
     let columns: Vec<ScopeColumn> = routine.inputs().map(|input| ScopeColumn::new(&input.name, Some(input.ty))).collect();
     let scope = if has_relations && !columns.is_empty() {
-        let parameters = ScopeRelation { name: routine.name.clone(), shown: routine.name.clone(), columns, listed: false };
+        let parameters = ScopeRelation { name: routine.name.clone(), shown: routine.name.clone(), columns, schema: None, listed: false };
         Scope { relations: vec![parameters], ..Scope::default() }
     } else {
         Scope { merged: columns, ..Scope::default() }

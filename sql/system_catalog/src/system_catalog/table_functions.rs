@@ -97,7 +97,7 @@ impl QueryPrinter<'_> {
         for (column, alias) in columns.iter_mut().zip(aliases) {
             *column = ScopeColumn::new(&alias.name.value, column.ty);
         }
-        (!columns.is_empty()).then(|| ScopeRelation { shown: name.clone(), name, columns, listed: !aliases.is_empty() })
+        (!columns.is_empty()).then(|| ScopeRelation { shown: name.clone(), name, columns, schema: None, listed: !aliases.is_empty() })
     }
 
     fn known_columns(&self, function: &TableFunction, name: &str, scope: &Scope<'_>) -> Vec<ScopeColumn> {

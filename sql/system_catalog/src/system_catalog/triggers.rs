@@ -116,7 +116,8 @@ fn level(trigger: &Trigger) -> &'static str {
 fn condition(view: &View, relation: &RelationDescriptor, trigger: &Trigger, pretty: bool) -> Option<String> {
     let text = trigger.condition.as_ref()?;
     let columns: Vec<ScopeColumn> = row_columns(relation).map(|column| ScopeColumn::new(&column.name, Some(column.ty))).collect();
-    let row = |name: &str| ScopeRelation { name: name.to_owned(), shown: name.to_owned(), columns: columns.clone(), listed: false };
+    let row =
+        |name: &str| ScopeRelation { name: name.to_owned(), shown: name.to_owned(), columns: columns.clone(), schema: None, listed: false };
     let scope = Scope { relations: vec![row("old"), row("new")], ..Scope::default() };
     Some(view.print_in(&scope, pretty, &Innermost(QueryPrinter { view, pretty }), |printer| printer.expression(text)).0)
 }

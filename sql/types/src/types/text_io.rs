@@ -13,6 +13,7 @@ use super::release::Release;
 use super::{DataType, Datum, Jsonb, Numeric, array, bytes, datetime, enums, float, interval, json, limits, other, range, record};
 use crate::error::{Result, SqlError, SqlState};
 use crate::keywords::quote_identifier;
+use crate::privileges::acl::AclItem;
 use crate::types::context::{CatalogLookup, EvalContext, SessionView};
 
 /// What text input and output depend on.
@@ -180,8 +181,8 @@ pub(super) fn parse_with(ty: DataType, typmod: i32, text: &str, io: &Io<'_>) -> 
         | DataType::UNKNOWN
         | DataType::CSTRING
         | DataType::REFCURSOR
-        | DataType::ACLITEM
         | DataType::PG_NODE_TREE => Datum::text(text),
+        DataType::ACLITEM => parse_acl_item(text, io)?,
         DataType::NAME => Datum::text(truncate_name(text)),
         DataType::BOOL => Datum::Bool(parse_bool(text)?),
         DataType::FLOAT8 => Datum::Float8(float::parse_f64(text)?),
@@ -373,6 +374,9 @@ fn parse_reg(ty: DataType, text: &str, io: &Io<'_>) -> Result<u32> {
         return Err(SqlError::new(SqlState::INVALID_NAME, "invalid name syntax"));
     }
     let found = find_reg(ty, text, io, missing);
+    if (found.is_err() || !text.ends_with(')')) && matches!(ty, DataType::REGPROCEDURE | DataType::REGOPERATOR) {
+        check_signature(text)?;
+    }
     // PostgreSQL 18 reports the object as missing, unless it is a type.
     let names_schema = ty == DataType::REGTYPE || !super::release::Release::is_18();
     match io.catalog.filter(|_| names_schema).and_then(|catalog| missing_schema(text, catalog)) {
@@ -381,6 +385,25 @@ fn parse_reg(ty: DataType, text: &str, io: &Io<'_>) -> Result<u32> {
         }
         _ => found,
     }
+}
+
+/// Checks the syntax of `name(types)`.
+fn check_signature(text: &str) -> Result<()> {
+    let expected = |side: &str| Err(SqlError::new(SqlState::INVALID_TEXT_REPRESENTATION, format!("expected a {side} parenthesis")));
+    match text.split_once('(') {
+        None => expected("left"),
+        Some((name, _)) if super::split_name(name).is_none() => Err(SqlError::new(SqlState::INVALID_NAME, "invalid name syntax")),
+        Some((_, types)) if !types.ends_with(')') => expected("right"),
+        Some(_) => Ok(()),
+    }
+}
+
+/// An `aclitem` is stored as its text. Without a catalog, the text comes from a stored definition and was checked before.
+fn parse_acl_item(text: &str, io: &Io<'_>) -> Result<Datum> {
+    let Some(catalog) = io.catalog else { return Ok(Datum::text(text)) };
+    let missing = |name: &str| SqlError::new(SqlState::UNDEFINED_OBJECT, format!("role \"{name}\" does not exist"));
+    let item = AclItem::parse(text, &|name| catalog.role_oid(name).ok_or_else(|| missing(name)))?;
+    Ok(Datum::text(item.text(&|role| catalog.role_name(role))))
 }
 
 fn find_reg(ty: DataType, text: &str, io: &Io<'_>, missing: impl Fn(SqlState, &str) -> SqlError) -> Result<u32> {

@@ -50,6 +50,8 @@ struct Peer {
     asked: bool,
     /// Whether it stands in another region, once that is known.
     far: Option<bool>,
+    /// The shortest time that a call to it has taken since one failed.
+    fastest: Option<Duration>,
     /// While it is unreached: a node through which it has answered.
     relay: Option<NodeId>,
     /// Before this, no further search for such a node begins.
@@ -91,15 +93,21 @@ impl Links {
         far
     }
 
+    /// Whether `node` has ever answered within `time`.
+    pub(super) fn has_answered_within(&self, node: NodeId, time: Duration) -> bool {
+        self.peers.lock().get(&node).and_then(|p| p.fastest).is_some_and(|fastest| fastest <= time)
+    }
+
     /// Calls `node` itself and remembers whether it answered.
     pub(super) async fn call(self: &Arc<Self>, node: NodeId, body: Bytes, timeout: Duration) -> Result<Bytes, TransportError> {
         let (mut span, body) = super::spans::call(&*self.transport, node, body);
+        let sent = Instant::now();
         let outcome = self.transport.call(node, TrafficClass::Kv, Service::Kv, body, timeout).await;
         if outcome.is_err() {
             span.set_failed();
         }
         match &outcome {
-            Ok(_) | Err(TransportError::Refused(..)) => self.answered(node),
+            Ok(_) | Err(TransportError::Refused(..)) => self.answered(node, sent.elapsed()),
             Err(TransportError::Full(_)) => {}
             Err(TransportError::Unreachable(_) | TransportError::NoAnswer(_)) => self.failed(node),
         }
@@ -166,10 +174,11 @@ impl Links {
         self.call(node, body.into(), QUESTION_TIMEOUT).await.is_ok()
     }
 
-    fn answered(&self, node: NodeId) {
+    fn answered(&self, node: NodeId, round_trip: Duration) {
         let mut peers = self.peers.lock();
         let peer = peers.entry(node).or_default();
         (peer.answered, peer.relay) = (Some(Instant::now()), None);
+        peer.fastest = Some(peer.fastest.map_or(round_trip, |fastest| fastest.min(round_trip)));
         if std::mem::replace(&mut peer.unreached, false) {
             tracing::info!(node = %self.node, peer = %node, "a node answers again");
         }
@@ -182,7 +191,7 @@ impl Links {
             let peer = peers.entry(node).or_default();
             peer.failed = Some(Instant::now());
             // It may come back elsewhere.
-            peer.far = None;
+            (peer.far, peer.fastest) = (None, None);
             !std::mem::replace(&mut peer.unreached, true)
         };
         self.ask_behind(node);

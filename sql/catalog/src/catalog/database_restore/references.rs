@@ -78,7 +78,7 @@ impl References<'_> {
                     self.objects([object, table]);
                 }
                 Commented::Collation(database) | Commented::Publication(database) | Commented::Subscription(database) => {
-                    self.objects([object]);
+                    self.oids(Class::UserObject, [object]);
                     self.oids(Class::Database, [database]);
                 }
                 Commented::Role => {}

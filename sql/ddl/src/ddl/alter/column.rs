@@ -470,7 +470,7 @@ impl DdlRun<'_> {
         // The rewrite stores it in every row.
         column.missing_value = None;
         // The INSERT of the rewrite casts by assignment, which finds values that are too long.
-        let value = user_cast.or(using.map(|expr| self.conversion(old, expr)).transpose()?);
+        let value = user_cast.or(using.map(|expr| self.conversion(old, expr, ty)).transpose()?);
         Ok(Some(value.map_or_else(|| quote(name), |text| format!("({text})"))))
     }
 
@@ -492,8 +492,15 @@ impl DdlRun<'_> {
     }
 
     /// The text of a USING expression for the rewrite, which finds users' functions only by OID and reports most errors in the expression.
-    fn conversion(&self, table: &RelationDescriptor, using: &ast::Expr) -> Result<String> {
-        let pinned = self.analyzer.expression(self.catalog(), Some(table), using, DataType::ANY, crate::types::NO_TYPMOD, "TYPE");
+    fn conversion(&self, table: &RelationDescriptor, using: &ast::Expr, to: DataType) -> Result<String> {
+        let bind = |ty| self.analyzer.expression(self.catalog(), Some(table), using, ty, crate::types::NO_TYPMOD, "TYPE");
+        // A row constructor takes its type from the column, which the query of the rewrite does not see.
+        if to.base().is_composite()
+            && let Ok(text) = bind(to)
+        {
+            return Ok(format!("({text})::{}", crate::catalog::types::references::type_reference(to)));
+        }
+        let pinned = bind(DataType::ANY);
         let has_pins = crate::catalog::pinned::user_objects::has_pins;
         match pinned {
             Ok(text) if crate::catalog::routine::pinned_in(&text).next().is_some() || has_pins(&text) => Ok(text),

@@ -12,7 +12,7 @@ use crate::types::Datum;
 
 /// Whether a function runs queries that its arguments give as text.
 pub fn runs_queries(function: &FunctionDef) -> bool {
-    function.name != "normal_rand" && extension_of(function.oid) == Some("tablefunc")
+    function.name == "ts_stat" || function.name != "normal_rand" && extension_of(function.oid) == Some("tablefunc")
 }
 
 /// The Box-Muller transform of two uniform numbers.

@@ -18,7 +18,7 @@ fn set_lax(x: &[Datum]) -> Result<Datum> {
     let words = "null_value_treatment must be \"delete_key\", \"return_target\", \"use_json_null\", or \"raise_exception\"";
     let treatment = match x.get(4) {
         None => "use_json_null",
-        Some(Datum::Null) => return err(SqlState::NULL_VALUE_NOT_ALLOWED, words),
+        Some(Datum::Null) => return Err(invalid(words)),
         Some(d) => text(d)?,
     };
     let set = |value: &Jsonb| jsonb(&x[0])?.set_path(&steps(x, "set path in")?, value, ops::PathChange::Set { create }).map(jb);

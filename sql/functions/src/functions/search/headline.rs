@@ -6,7 +6,7 @@
 use super::dictionary::Config;
 use super::tokens::{Kind, tokens};
 use crate::cancel;
-use crate::error::{Result, SqlError};
+use crate::error::{Result, SqlError, SqlState};
 use crate::functions::args::invalid;
 use crate::types::other::tsquery::{Hit, Query, TsQuery};
 
@@ -35,7 +35,7 @@ impl Options {
         };
         let mut rest = text.trim_start();
         while !rest.is_empty() {
-            let bad = || invalid(format!("invalid parameter list format: \"{text}\""));
+            let bad = || SqlError::new(SqlState::SYNTAX_ERROR, format!("invalid parameter list format: \"{text}\""));
             let (name, after) = rest.split_once('=').ok_or_else(bad)?;
             let after = after.trim_start();
             let value = match after.chars().next() {

@@ -392,6 +392,9 @@ pub(super) const COMPARISON: &[Entry] = six! {
 
 /// Making documents and queries, and looking for them.
 pub(super) const ENTRIES: &[Entry] = &[
+    // In FROM, the session runs the query (`routine::table_functions`).
+    set("ts_stat1", |_, _, _| Err(SqlError::unsupported("a call of ts_stat outside FROM"))),
+    set("ts_stat2", |_, _, _| Err(SqlError::unsupported("a call of ts_stat outside FROM"))),
     s("get_current_ts_config", |c, _| current(c).map(Datum::Oid)),
     s("to_tsvector", |c, x| to_vector(&configured(c, x, false)?.0, text(&x[0])?)),
     s("to_tsvector_byid", |c, x| to_vector(&configured(c, x, true)?.0, text(&x[1])?)),

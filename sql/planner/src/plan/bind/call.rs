@@ -579,7 +579,16 @@ impl Binder<'_> {
                 }
             }
         }
-        if args.distinct && order.iter().any(|k| !bound.iter().any(|a| same(a, &k.expr))) {
+        // A user's aggregate collects its arguments as one row, which is also its last sort key.
+        let fields = match &bound[..] {
+            [row @ Expr::Row { fields }] if order.last().is_some_and(|key| same(row, &key.expr)) => &fields[..],
+            _ => &[],
+        };
+        let is_listed = |(key, written): (&SortKey, &&ast::OrderByExpr)| {
+            let sorted = |field: &Expr| sort_operator::sorted_value(field.clone(), &written.options);
+            bound.iter().any(|arg| same(arg, &key.expr)) || fields.iter().any(|field| same(&sorted(field), &key.expr))
+        };
+        if args.distinct && !order.iter().zip(&order_asts).all(is_listed) {
             let message = "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list";
             return self.fail(span, SqlState::INVALID_COLUMN_REFERENCE, message);
         }

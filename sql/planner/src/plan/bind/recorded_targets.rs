@@ -1,5 +1,8 @@
 //! Pins the targets of INSERT, UPDATE, DELETE and MERGE ([`crate::catalog::pinned::changes`]).
 
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+
 use sqlparser::ast::{self, Expr, Ident, ObjectName, SelectItem, SetExpr, Statement};
 
 use crate::catalog::descriptor::RelationDescriptor;
@@ -7,7 +10,7 @@ use crate::catalog::pinned::named::listed_columns;
 use crate::catalog::pinned::{changes, identifier};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::types::references::field_name;
-use crate::grammar::CloneTree;
+use crate::grammar::{CloneTree, walk};
 
 /// Names the target and the assigned columns by id. The stars of the statement must be expanded.
 pub(super) fn pin_target(statement: &mut Statement, relation: &RelationDescriptor, catalog: &CatalogSnapshot) -> Option<()> {
@@ -29,6 +32,33 @@ pub(super) fn pin_target(statement: &mut Statement, relation: &RelationDescripto
         }
     }
     changes::each_bare_column(statement, |name| changes::column_reference(relation.id, &name.value).into_iter().for_each(|id| *name = id));
+    Some(())
+}
+
+/// Gives a pinned target the alias `"schema.name"` if its name is among the `shadowed` ones. Another relation would capture its columns.
+pub(super) fn rename_shadowed_target(
+    statement: &mut Statement,
+    relation: &RelationDescriptor,
+    catalog: &CatalogSnapshot,
+    shadowed: &BTreeSet<String>,
+) -> Option<()> {
+    let name = changes::target(statement)?.1.filter(|name| shadowed.contains(name))?;
+    let alias = format!("{}.{name}", catalog.schemas.get(&relation.schema)?.name);
+    changes::set_alias(statement, Some(&alias));
+    let is_of_target = |column: &Ident| {
+        let pinned = field_name(&column.value).and_then(|name| changes::column_reference(relation.id, &name));
+        pinned.is_some_and(|pinned| pinned.value == column.value)
+    };
+    let _ = walk::visit_expressions_mut(statement, |expr| {
+        if let Expr::CompoundIdentifier(parts) = expr
+            && let [table, column] = &mut parts[..]
+            && table.value == name
+            && is_of_target(column)
+        {
+            *table = identifier(&alias);
+        }
+        ControlFlow::<()>::Continue(())
+    });
     Some(())
 }
 

@@ -13,7 +13,7 @@ use sqlparser::tokenizer::{Location, Span};
 use super::Binder;
 use super::names::{StarNames, column_name};
 use super::recorded_rows::{Conversion, RecordedRows};
-use super::recorded_targets::{name_results, pin_target};
+use super::recorded_targets::{name_results, pin_target, rename_shadowed_target};
 use super::scope::{Found, RelEntry, RelKind, ScopeCol, idents, name_span};
 use crate::catalog::descriptor::Oid;
 use crate::catalog::pinned::named::constraint_of;
@@ -67,6 +67,8 @@ pub(crate) struct Recording {
     owners: BTreeMap<Location, (String, String)>,
     /// The same for a column of a statement's target, with the column's stored name.
     target_columns: BTreeMap<Location, (String, String, Ident)>,
+    /// The names of targets that another relation has too, where a column of the target is used.
+    shadowed_targets: BTreeSet<String>,
     /// The type of each composite value of which a field is selected, with the field's name.
     fields: BTreeMap<Location, (DataType, String)>,
     /// The type of the value in each `(value).*`.
@@ -150,7 +152,10 @@ impl Binder<'_> {
         let mut entries = self.scopes[level].entries.iter();
         if let Some((target, stored)) = entries.find_map(|entry| Some((entry.name.clone(), self.stored_column(entry, id, &name.value)?))) {
             let written = parts.iter().rev().nth(1).map_or(target, |relation| relation.value.clone());
+            let is_namesake = |entry: &RelEntry| entry.name == written && !entry.cols.iter().any(|col| col.id == id);
+            let is_shadowed = self.scopes[level..].iter().flat_map(|scope| &scope.entries).any(is_namesake);
             if let Some(recording) = self.recorder() {
+                recording.shadowed_targets.extend(is_shadowed.then(|| written.clone()));
                 recording.target_columns.entry(first.span.start).or_insert((written, name.value.clone(), stored));
             }
             return;
@@ -351,6 +356,7 @@ impl ast::VisitorMut for Writer<'_> {
         changes::returning(statement).into_iter().for_each(|items| name_results(items));
         if let Some(relation) = self.target_of(statement).and_then(|target| self.catalog.relations.get(&target)) {
             pin_target(statement, relation, self.catalog);
+            rename_shadowed_target(statement, relation, self.catalog, &self.recording.shadowed_targets);
         }
         ControlFlow::Continue(())
     }
@@ -540,7 +546,9 @@ impl Writer<'_> {
         let parts = column_parts(expr).unwrap_or_default();
         let of_target = parts.first().and_then(|first| self.recording.target_columns.get(&first.span.start));
         if let Some((target, _, stored)) = of_target.filter(|(_, column, _)| parts.last().is_some_and(|last| last.value == *column)) {
-            *expr = ast::Expr::CompoundIdentifier(vec![identifier(target), stored.clone()]);
+            if self.pins || !self.recording.shadowed_targets.contains(target) {
+                *expr = ast::Expr::CompoundIdentifier(vec![identifier(target), stored.clone()]);
+            }
             return;
         }
         let owner = parts.first().and_then(|first| self.recording.owners.get(&first.span.start));

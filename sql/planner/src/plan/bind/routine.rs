@@ -332,9 +332,9 @@ fn collecting_call(f: &ast::Function, args: &Args<'_>) -> ast::Function {
     if let ast::FunctionArguments::List(written) = &f.args {
         (collected.duplicate_treatment, collected.clauses) = (written.duplicate_treatment, written.clauses.clone());
     }
-    // With DISTINCT the sort key must be the argument.
-    if let ([only], [ast::FunctionArgumentClause::OrderBy(keys)], true) = (&args.exprs[..], &mut collected.clauses[..], args.distinct) {
-        keys.iter_mut().filter(|key| key.expr.to_string() == only.to_string()).for_each(|key| key.expr = row.clone_tree());
+    // With DISTINCT, the arguments that ORDER BY leaves out are the last sort keys.
+    if let ([ast::FunctionArgumentClause::OrderBy(keys)], true) = (&mut collected.clauses[..], args.distinct) {
+        keys.push(ast::OrderByExpr { expr: row, options: ast::OrderByOptions::default(), with_fill: None });
     }
     ast::Function { name: name(&["pg_catalog", "array_agg"]), args: ast::FunctionArguments::List(collected), ..f.clone_tree() }
 }

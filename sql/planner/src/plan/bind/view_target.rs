@@ -71,6 +71,8 @@ struct Level {
     source: Source,
     /// What the view's query calls the relation that it reads.
     below: String,
+    /// The schema by which the query may qualify that name.
+    schema: Option<String>,
     /// Its columns, and what those are called below; `None`: computed.
     columns: Vec<(String, Option<String>)>,
     /// The expression of each column.
@@ -87,7 +89,7 @@ impl Level {
     fn as_called(&self, below: &RelEntry) -> RelEntry {
         let called = |own: &str| self.renamed.iter().find(|(_, name)| name == own).map_or(own, |(called, _)| called).to_owned();
         let cols = below.cols.iter().map(|c| ScopeCol { name: called(&c.name), id: c.id }).collect();
-        RelEntry { name: self.below.clone(), schema: None, cols, ..below.clone() }
+        RelEntry { name: self.below.clone(), schema: self.schema.clone(), cols, ..below.clone() }
     }
 }
 
@@ -263,6 +265,7 @@ impl Target {
         let names = visible(&table);
         self.levels.push(Level {
             below: table.name.clone(),
+            schema: None,
             view: table,
             source,
             columns: names.into_iter().map(|name| (name.clone(), Some(name))).collect(),
@@ -649,8 +652,9 @@ fn level(
     }
     let last = name.0.last().and_then(|part| part.as_ident()).map(|ident| ident.value.clone()).unwrap_or_default();
     let below = alias.as_ref().map_or(last, |a| a.name.value.clone());
-    let (mut called, mut types) = (Vec::new(), Vec::new());
+    let (mut called, mut types, mut schema) = (Vec::new(), Vec::new(), None);
     if let Some(pinned) = select.from.first().and_then(|from| PinnedRelation::of(&from.relation)) {
+        schema = (!pinned.aliased).then(|| pinned.schema.clone());
         if let Some(relation) = catalog.relations.get(&pinned.oid) {
             for column in listed_columns(catalog, relation) {
                 called.push(pinned.name_of(&column));
@@ -672,6 +676,7 @@ fn level(
         view: relation.clone(),
         source: parsed.source.clone(),
         below,
+        schema,
         computed: view
             .columns
             .iter()

@@ -135,7 +135,12 @@ impl Rewriter<'_> {
                     let own: ColSet = self.columns(&p).intersection(&outputs).copied().collect();
                     let is_stable = |g: &(ColId, Expr)| !own.contains(&g.0) || !volatile(&g.1);
                     let movable = plain && own.is_subset(&groups) && !own.is_empty() && a.groups.iter().all(is_stable);
-                    if movable && !volatile(&p) && !has_subquery(&p) && inline(&mut p, &a.groups, CONDITION_COPIES_MAX) {
+                    if movable
+                        && !volatile(&p)
+                        && !has_subquery(&p)
+                        && !compares_images(&p)
+                        && inline(&mut p, &a.groups, CONDITION_COPIES_MAX)
+                    {
                         down.push(p);
                     } else {
                         up.push(p);
@@ -146,7 +151,7 @@ impl Rewriter<'_> {
                 self.filter(Rel::Aggregate(a), up)
             }
             Rel::Distinct { input, cols } => {
-                let (down, up): (Vec<Expr>, Vec<Expr>) = preds.into_iter().partition(|p| !volatile(p));
+                let (down, up): (Vec<Expr>, Vec<Expr>) = preds.into_iter().partition(|p| !volatile(p) && !compares_images(p));
                 let input = Box::new(self.push(*input, down));
                 self.filter(Rel::Distinct { input, cols }, up)
             }
@@ -160,8 +165,11 @@ impl Rewriter<'_> {
             }
             Rel::SetOp { kind, all, cols, left, left_cols, right, right_cols } => {
                 // Below EXCEPT a condition would see the rows that are removed: it must not fail on them or tell equal values apart.
-                let movable =
-                    |p: &Expr| if kind == SetOpKind::Except { super::barrier::may_pass(p) } else { !volatile(p) && !has_subquery(p) };
+                let movable = |p: &Expr| match kind {
+                    _ if compares_images(p) && !(kind == SetOpKind::Union && all) => false,
+                    SetOpKind::Except => super::barrier::may_pass(p),
+                    _ => !volatile(p) && !has_subquery(p),
+                };
                 let (down, up): (Vec<Expr>, Vec<Expr>) = preds.into_iter().partition(movable);
                 let to = |side: &[ColId], infos: &[ColInfo], p: &Expr| {
                     let mut p = p.clone();
@@ -198,7 +206,7 @@ impl Rewriter<'_> {
                 let own: ColSet = input.outputs().into_iter().chain(calls.iter().map(|c| c.0)).collect();
                 let (down, up): (Vec<Expr>, Vec<Expr>) = preds.into_iter().partition(|p| {
                     let used: ColSet = self.columns(p).intersection(&own).copied().collect();
-                    !used.is_empty() && used.is_subset(&by) && !volatile(p) && !has_subquery(p)
+                    !used.is_empty() && used.is_subset(&by) && !volatile(p) && !has_subquery(p) && !compares_images(p)
                 });
                 let input = Box::new(self.push(*input, down));
                 self.filter(Rel::Window { input, partition, order, calls }, up)
@@ -621,6 +629,11 @@ fn replace_scalar(e: &mut Expr, by: &Expr) {
         Expr::Cast { input, .. } => replace_scalar(input, by),
         other => *other = by.clone(),
     }
+}
+
+/// Whether a condition uses `*=` or a relative. These tell equal values apart, so below a grouping they would keep only part of a group.
+fn compares_images(e: &Expr) -> bool {
+    any(e, &|e| matches!(e, Expr::Call { function, .. } | Expr::AnyAll { function, .. } if function.0.name.starts_with("record_image_")))
 }
 
 fn has_executor_call(e: &Expr) -> bool {

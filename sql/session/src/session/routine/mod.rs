@@ -8,7 +8,7 @@
 //!   aggregate  users' aggregates
 //!   notices    notices that wait for the calling statement
 //!   restricted what the functions of a materialized view may not do
-//!   table_functions  `crosstab` and `connectby`
+//!   table_functions  `crosstab`, `connectby` and `ts_stat`
 //! ```
 //! The statements of a routine are statements of the session, in its transaction. They never restart that transaction: a conflict goes up to
 //! the client's statement, which runs again as a whole.

@@ -1,4 +1,5 @@
-//! `crosstab` and `connectby` of the extension `tablefunc`. They run queries that are given as text, so they are called like stable functions of users.
+//! `crosstab` and `connectby` of the extension `tablefunc`, and `ts_stat`. They run queries that are given as text, so they are called like stable
+//! functions of users.
 //!
 //! Values pass through their text form: keys are compared as texts, and results are read as the types of the column definition list.
 
@@ -107,6 +108,9 @@ impl TableFunction<'_> {
         let unexpected = || SqlError::internal(format!("unexpected arguments of {name}"));
         match args {
             _ if name == "connectby" => self.connect(&Hierarchy::of(args).ok_or_else(unexpected)?).await?,
+            [Datum::Text(source), rest @ ..] if name == "ts_stat" => {
+                self.count_lexemes(source, rest.first().and_then(Datum::as_str)).await?
+            }
             [Datum::Text(source), Datum::Text(categories)] => self.pivot_by_category(source, categories).await?,
             [Datum::Text(source), ..] => self.pivot_by_position(source).await?,
             _ => return Err(unexpected()),
@@ -134,6 +138,29 @@ impl TableFunction<'_> {
 
     fn has_type(&self, column: usize, ty: DataType) -> bool {
         self.columns.get(column).is_some_and(|column| column.1.base() == ty.base())
+    }
+
+    /// `ts_stat`: the documents and the occurrences of each lexeme. A query does the counting, so that it can spill.
+    async fn count_lexemes(&mut self, source: &str, weights: Option<&str>) -> Result<()> {
+        let documents = format!("({}\n) AS documents", source.trim_end().trim_end_matches(';'));
+        let shape = self.host.rows_of_text(&format!("SELECT * FROM {documents} LIMIT 0"), &[]).await?;
+        if !matches!(&shape.columns[..], [only] if only.ty.base() == DataType::TSVECTOR) {
+            return Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, "ts_stat query must return one tsvector column"));
+        }
+        let letters: Vec<String> = weights.unwrap_or_default().chars().filter(|c| "abcdABCD".contains(*c)).map(String::from).collect();
+        let counted = match letters.join(",") {
+            list if list.is_empty() => "vector".to_owned(),
+            list => format!("pg_catalog.ts_filter(vector, '{{{list}}}')"),
+        };
+        let query = format!(
+            "SELECT lexeme, pg_catalog.count(*), pg_catalog.sum(COALESCE(pg_catalog.cardinality(positions), 1)) \
+             FROM {documents} (vector), pg_catalog.unnest({counted}) GROUP BY lexeme ORDER BY lexeme COLLATE \"C\" DESC"
+        );
+        let mut rows = self.host.rows_of_text(&query, &[]).await?;
+        while let Some(row) = self.next_row(&mut rows).await? {
+            self.emit(row)?;
+        }
+        Ok(())
     }
 
     /// `crosstab(source)`: consecutive rows of one name become one row, whose columns are filled from the left.

@@ -6,6 +6,14 @@ use crate::system_catalog::Cx;
 use crate::system_catalog::cells::{Row, row, yes_no};
 use crate::system_catalog::definitions::{action_words, constraint_definition};
 use crate::system_catalog::view::{Constraint, constraints};
+use crate::types::release::Release;
+
+/// `check_clause` of a definition `CHECK (condition) options`. PostgreSQL 18 has only the condition.
+pub(super) fn check_clause(definition: &str) -> &str {
+    let clause = definition.trim_start_matches("CHECK ");
+    let condition = || Some(clause.strip_prefix('(')?.rsplit_once(')')?.0);
+    condition().filter(|_| Release::is_18()).unwrap_or(clause)
+}
 
 /// Rows of the views of this topic.
 pub(crate) fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
@@ -147,8 +155,7 @@ fn referential_constraints(cx: &Cx<'_>) -> Vec<Row> {
 fn check_constraints(cx: &Cx<'_>) -> Vec<Row> {
     let database = cx.view.database_name();
     let checks = all(cx).filter(|(.., c)| matches!(c, Constraint::Check(_))).map(|(r, t, c)| {
-        let text = constraint_definition(&cx.view, t, c, false);
-        row![database, cx.view.schema_name(r.schema), c.name(), text.trim_start_matches("CHECK ")]
+        row![database, cx.view.schema_name(r.schema), c.name(), check_clause(&constraint_definition(&cx.view, t, c, false))]
     });
     let not_null = not_nulls(cx).map(|(r, name, c)| row![database, cx.view.schema_name(r.schema), name, format!("{} IS NOT NULL", c.name)]);
     // Tables that inherit a check have it under the same name.

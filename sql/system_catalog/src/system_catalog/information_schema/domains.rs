@@ -141,7 +141,7 @@ pub(crate) fn checks(cx: &Cx<'_>) -> Vec<Row> {
     for (ty, domain) in cx.view.domains() {
         for check in &domain.checks {
             let clause = format!("({}){}", domain_clause(&cx.view, domain, check, false), if check.validated { "" } else { " NOT VALID" });
-            out.push(row![cx.view.database_name(), cx.view.schema_name(ty.schema), &check.name, clause]);
+            out.push(row![cx.view.database_name(), cx.view.schema_name(ty.schema), &check.name, super::constraints::check_clause(&clause)]);
         }
     }
     out
