@@ -68,3 +68,8 @@ create collation caseless (provider = icu, locale = 'und-u-ks-level2', determini
 create table named (n text collate caseless);
 create index on named (n text_pattern_ops);
 create index on named (n collate "C" text_pattern_ops);
+
+-- A body that groups by a primary key is dumped after that key.
+create table keyed (id int primary key, b text);
+create function by_key(least_id int) returns table (id int, b text) begin atomic select id, b from keyed where id > least_id group by id; end;
+select conname from pg_depend d join pg_constraint c on c.oid = d.refobjid where d.objid = 'by_key'::regproc;

@@ -54,5 +54,8 @@ select * from ts_stat('select v from counted_text');
 select * from ts_stat('select v from counted_text;', 'aB') order by word;
 select * from ts_stat('table counted_text -- all', 'x') order by word;
 select w.word, nentry from (values ('fat')) d (w), ts_stat(format('select %L::tsvector', d.w)) w;
+create table counted_word as select word from ts_stat('select v from counted_text');
+create view word_count as select count(*) from ts_stat('select v from counted_text');
+select count(*), (table word_count) from counted_word;
 select * from ts_stat('select 1');
 select * from ts_stat(null);

@@ -95,7 +95,7 @@ impl Router {
         self.route_now(key).map_or_else(Trips::default, |route| self.distance(&route))
     }
 
-    /// Whether the leaseholder of `key` is in another region, and no round trip there has been as short as `time`.
+    /// Whether the leaseholder of `key` is in another region, and no recent round trip there has been as short as `time`.
     pub(crate) fn is_farther_than(&self, key: &[u8], time: Duration) -> bool {
         let is_far = |node: NodeId| self.links.is_far(node) && !self.links.has_answered_within(node, time);
         matches!(self.route_now(key), Some(Route { target: Target::Remote(node), .. }) if is_far(node))

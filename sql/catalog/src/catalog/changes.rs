@@ -206,6 +206,10 @@ impl CatalogChanges {
         let before = then.names_of(kind, oid);
         self.perhaps_gone.extend(self.parts_of(kind, oid));
         change(&mut self.snapshot);
+        if kind == Kind::Database {
+            let [old, new] = [&then, &self.snapshot].map(|snapshot| BTreeSet::from_iter(snapshot.parts_of_database(oid)));
+            self.perhaps_gone.extend(old.difference(&new).copied());
+        }
         self.placing.note(kind, oid, &then, &self.snapshot);
         if kind == Kind::Relation {
             let tables = [&then, &self.snapshot].map(|snapshot| snapshot.relations.get(&oid).and_then(|relation| relation.table()));
@@ -244,9 +248,6 @@ impl CatalogChanges {
     /// What may have comments of its own and goes with an object, or with a change of it.
     fn parts_of(&self, kind: Kind, oid: Oid) -> Vec<Oid> {
         let mut parts = vec![oid];
-        if kind == Kind::Database {
-            parts.extend(self.snapshot.parts_of_database(oid));
-        }
         let Some(relation) = self.snapshot.relations.get(&oid).filter(|_| kind == Kind::Relation) else { return parts };
         parts.extend(relation.policies.iter().map(|policy| policy.id).chain(relation.statistics.iter().map(|object| object.id)));
         if let Some(table) = relation.table() {

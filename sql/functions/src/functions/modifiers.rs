@@ -72,6 +72,9 @@ pub(super) fn checked(ty: DataType, typmod: i32) -> Result<i32> {
     };
     match typmod {
         _ if typmod < least => Ok(NO_TYPMOD),
+        _ if ty == DataType::INTERVAL && interval::typmod_of(&[typmod >> 16]).is_none() => {
+            err(SqlState::INTERNAL_ERROR, format!("unrecognized interval typmod: {typmod}"))
+        }
         // No value is that long or that precise, so the modifier changes nothing.
         _ if typmod > greatest && matches!(ty, DataType::VARCHAR | DataType::VARBIT | DataType::TIME | DataType::TIMETZ) => Ok(NO_TYPMOD),
         _ if typmod > greatest => Err(invalid(format!("invalid type modifier {typmod} for type {}", ty.name()))),

@@ -102,17 +102,15 @@ impl Session {
 pub(super) struct Lender<'a> {
     caller: Caller<'a>,
     catalog: Arc<CatalogSnapshot>,
-    /// Only if the catalog has routines, or the database has `tablefunc`, whose functions are called like routines.
+    /// Only if the execution may call a routine.
     parts: Option<Box<Parts>>,
 }
 
 impl<'a> Lender<'a> {
-    /// `relations`: those that the execution uses.
-    pub fn new(session: &'a mut Session, catalog: Arc<CatalogSnapshot>, relations: Option<&Arc<[Oid]>>) -> Self {
+    /// `relations`: those that the execution uses. `may_call`: even without users' routines it may call one, such as `ts_stat` or `crosstab`.
+    pub fn new(session: &'a mut Session, catalog: Arc<CatalogSnapshot>, relations: Option<&Arc<[Oid]>>, may_call: bool) -> Self {
         session.lend_locks();
-        let has_tablefunc =
-            || catalog.databases.get(&session.database).is_some_and(|database| database.extensions.iter().any(|e| e.name == "tablefunc"));
-        let parts = if catalog.has_routines() || has_tablefunc() { Parts::take(session) } else { None };
+        let parts = if may_call || catalog.has_routines() { Parts::take(session) } else { None };
         if parts.is_some() {
             session.env.routines.in_use.push(relations.cloned().unwrap_or_default());
         }

@@ -84,6 +84,7 @@ pub(crate) struct Running {
     /// Those of which it reads every column.
     whole_rows: Arc<[Oid]>,
     searches_vectors: bool,
+    calls_routines: bool,
     /// What it saw last: other statements may come between two portions.
     pub(super) view: Option<View>,
     /// Keeps its first view readable, and with that all later ones.
@@ -456,6 +457,7 @@ impl Session {
             in_use: planned.in_use.clone(),
             whole_rows: planned.whole_rows.clone(),
             searches_vectors: planned.searches_vectors,
+            calls_routines: planned.prepared.asked.calls_routines(),
             view: None,
             hold: None,
             snapshot: self.snapshot_of_plan(planned),
@@ -536,7 +538,7 @@ impl Session {
         let load = running.execution.load_state().filter(|_| is_first_batch && self.may_replace_storage());
         let params_of_load = load.map(ExecState::allow_storage_request).map(|()| params.clone());
         let mut batch = {
-            let mut lender = Lender::new(self, catalog, Some(&running.in_use));
+            let mut lender = Lender::new(self, catalog, Some(&running.in_use), running.calls_routines);
             let mut cx = lender.context(params, commit, memory, spill)?;
             cx.pace.wanted = wanted;
             running.execution.next(&mut cx).await
@@ -561,14 +563,14 @@ impl Session {
     async fn resume_load(&mut self, running: &mut Running, table: Oid, params: Arc<[Datum]>, commit: Commit) -> Result<Option<RowBatch>> {
         self.replace_empty_storage(table).await?;
         let catalog = self.planned_with().await?;
-        let mut lender = Lender::new(self, catalog, Some(&running.in_use));
+        let mut lender = Lender::new(self, catalog, Some(&running.in_use), running.calls_routines);
         running.execution.next(&mut lender.context(params, commit, running.memory.clone(), running.spill.clone())?).await
     }
 
     /// The session for work outside of a plan that may call routines.
     pub(super) async fn lender(&mut self) -> Result<Lender<'_>> {
         let catalog = self.planned_with().await?;
-        Ok(Lender::new(self, catalog, None))
+        Ok(Lender::new(self, catalog, None, true))
     }
 
     /// What the executor is lent for one call, in which it calls no routine.

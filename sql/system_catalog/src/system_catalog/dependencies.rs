@@ -191,8 +191,11 @@ impl Dependencies<'_> {
         for text in routine.definitions() {
             self.uses_objects_in(this, text);
             self.uses_types_in(this, text);
-            let read = pinned::relations(Definition::Query, text).into_iter().map(|relation| relation.oid);
-            read.chain(references::relation_constants(text)).for_each(|oid| self.add(this, class(oid), NORMAL));
+            let read: Vec<Oid> = pinned::relations(Definition::Query, text).into_iter().map(|relation| relation.oid).collect();
+            view_usage::routine_grouping_keys(self.view, routine, text, &read)
+                .into_iter()
+                .for_each(|key| self.add(this, constraint(key), NORMAL));
+            read.into_iter().chain(references::relation_constants(text)).for_each(|oid| self.add(this, class(oid), NORMAL));
             // A body that writes to a view cannot be bound before the view has its INSTEAD OF triggers.
             let view = self.view;
             let targets = pinned::changes::targets(text).into_iter().filter_map(|oid| view.catalog.relations.get(&oid));
@@ -326,10 +329,7 @@ impl Dependencies<'_> {
     fn query(&mut self, relation: &RelationDescriptor, query: &str, reads: &[Oid]) {
         let rule = Object("pg_rewrite", relation.id, 0);
         self.add(rule, class(relation.id), INTERNAL);
-        // `reads` also has what the views below this one read. A definition of an earlier release may name its relations otherwise.
-        let named: BTreeSet<Oid> = pinned::relations(Definition::Query, query).into_iter().map(|read| read.oid).collect();
-        let direct = if named.is_empty() { reads.iter().copied().collect() } else { named };
-        self.uses_columns(rule, direct, view_usage::columns(self.view, query));
+        self.uses_columns(rule, view_usage::direct_reads(query, reads), view_usage::columns(self.view, query));
         self.uses_relations_in(rule, query);
         view_usage::grouping_keys(self.view, query, reads).into_iter().for_each(|key| self.add(rule, constraint(key), NORMAL));
     }

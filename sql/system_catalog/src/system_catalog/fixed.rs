@@ -181,7 +181,10 @@ pub(crate) fn procs() -> &'static BTreeMap<Oid, &'static ProcRow> {
         // `typinput` to `typmodout` of every type.
         let of_type = |r: &'static Row| r.get(11..17).unwrap_or(&[]).iter().filter_map(Datum::as_oid);
         let of_types: BTreeSet<Oid> = types().iter().flat_map(of_type).collect();
-        let there = |p: &&ProcRow| crate::functions::function_by_oid(p.oid).is_some() || of_types.contains(&p.oid) || p.is_internal();
+        let listed_types: BTreeSet<Oid> = types().iter().filter_map(|row| row.first()?.as_oid()).collect();
+        let is_support =
+            |p: &ProcRow| p.is_internal() && p.cells.get(11).and_then(Datum::as_oid).is_some_and(|ty| listed_types.contains(&ty));
+        let there = |p: &&ProcRow| crate::functions::function_by_oid(p.oid).is_some() || of_types.contains(&p.oid) || is_support(p);
         all_procs().values().filter(there).map(|p| (p.oid, p)).collect()
     });
     &SHOWN

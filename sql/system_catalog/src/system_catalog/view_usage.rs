@@ -1,11 +1,13 @@
 //! What a view needs beyond the relations that its descriptor lists. It is found by binding its query.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::Lookup;
 use super::view::View;
 use crate::catalog::changes::CatalogChanges;
 use crate::catalog::descriptor::{Oid, RelationKind};
+use crate::catalog::pinned::{self, Definition};
 use crate::catalog::routine::Routine;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlState};
@@ -55,8 +57,23 @@ pub(crate) fn origins(view: &View, query: &str) -> Vec<Option<(Oid, u32)>> {
     origins.into_iter().map(|origin| origin.and_then(numbered)).collect()
 }
 
+/// The relations that a view's query names. `reads` also has what the views below it read, but an unpinned query offers nothing better.
+pub(crate) fn direct_reads(query: &str, reads: &[Oid]) -> BTreeSet<Oid> {
+    let named: BTreeSet<Oid> = pinned::relations(Definition::Query, query).into_iter().map(|read| read.oid).collect();
+    if named.is_empty() { reads.iter().copied().collect() } else { named }
+}
+
 /// The primary keys, among those of `tables`, without which a query would have columns that are neither grouped nor aggregated.
 pub(crate) fn grouping_keys(view: &View, query: &str, tables: &[Oid]) -> Vec<Oid> {
+    keys_needed(view, query, tables, |cx| columns_read(cx, query))
+}
+
+/// The same for a statement of a body in standard SQL.
+pub(crate) fn routine_grouping_keys(view: &View, routine: &Routine, statement: &str, tables: &[Oid]) -> Vec<Oid> {
+    keys_needed(view, statement, tables, |cx| columns_read_by(cx, routine))
+}
+
+fn keys_needed<T>(view: &View, query: &str, tables: &[Oid], bind: impl Fn(&PlanContext<'_>) -> Result<T>) -> Vec<Oid> {
     if !query.contains("GROUP BY") {
         return vec![];
     }
@@ -66,7 +83,7 @@ pub(crate) fn grouping_keys(view: &View, query: &str, tables: &[Oid]) -> Vec<Oid
         let key = descriptor.take_primary_constraint()?;
         let mut without_key = CatalogChanges::new(&view.catalog);
         without_key.put_relation(relation);
-        let bound = bind(&Arc::new(without_key.snapshot().clone()), view.database, query);
+        let bound = with_context(&Arc::new(without_key.snapshot().clone()), view.database, &bind);
         bound.is_err_and(|error| error.code == SqlState::GROUPING_ERROR).then_some(key)
     };
     tables.iter().filter_map(needed).collect()

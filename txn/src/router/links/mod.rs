@@ -38,6 +38,30 @@ const FRESH: Duration = Duration::from_secs(1);
 /// How often a request that waits for an answer asks whether the answering node can be reached.
 const WATCH_EVERY: Duration = Duration::from_secs(1);
 
+/// The shortest of the last 16 to 31 round trips. A busy node and a wait for a lock only make single ones longer.
+#[derive(Clone, Copy, Debug, Default)]
+struct RecentMinimum {
+    previous: Option<Duration>,
+    current: Option<Duration>,
+    samples: u8,
+}
+
+impl RecentMinimum {
+    const WINDOW: u8 = 16;
+
+    fn add(&mut self, sample: Duration) {
+        self.current = Some(self.current.map_or(sample, |shortest| shortest.min(sample)));
+        self.samples += 1;
+        if self.samples == Self::WINDOW {
+            *self = RecentMinimum { previous: self.current, ..RecentMinimum::default() };
+        }
+    }
+
+    fn get(&self) -> Option<Duration> {
+        self.previous.into_iter().chain(self.current).min()
+    }
+}
+
 /// What is known of one other node.
 #[derive(Clone, Copy, Debug, Default)]
 struct Peer {
@@ -50,8 +74,8 @@ struct Peer {
     asked: bool,
     /// Whether it stands in another region, once that is known.
     far: Option<bool>,
-    /// The shortest time that a call to it has taken since one failed.
-    fastest: Option<Duration>,
+    /// How long the calls to it have taken since one failed.
+    round_trips: RecentMinimum,
     /// While it is unreached: a node through which it has answered.
     relay: Option<NodeId>,
     /// Before this, no further search for such a node begins.
@@ -93,9 +117,9 @@ impl Links {
         far
     }
 
-    /// Whether `node` has ever answered within `time`.
+    /// Whether `node` has answered one of the recent calls within `time`.
     pub(super) fn has_answered_within(&self, node: NodeId, time: Duration) -> bool {
-        self.peers.lock().get(&node).and_then(|p| p.fastest).is_some_and(|fastest| fastest <= time)
+        self.peers.lock().get(&node).and_then(|p| p.round_trips.get()).is_some_and(|fastest| fastest <= time)
     }
 
     /// Calls `node` itself and remembers whether it answered.
@@ -178,7 +202,7 @@ impl Links {
         let mut peers = self.peers.lock();
         let peer = peers.entry(node).or_default();
         (peer.answered, peer.relay) = (Some(Instant::now()), None);
-        peer.fastest = Some(peer.fastest.map_or(round_trip, |fastest| fastest.min(round_trip)));
+        peer.round_trips.add(round_trip);
         if std::mem::replace(&mut peer.unreached, false) {
             tracing::info!(node = %self.node, peer = %node, "a node answers again");
         }
@@ -191,7 +215,7 @@ impl Links {
             let peer = peers.entry(node).or_default();
             peer.failed = Some(Instant::now());
             // It may come back elsewhere.
-            (peer.far, peer.fastest) = (None, None);
+            (peer.far, peer.round_trips) = (None, RecentMinimum::default());
             !std::mem::replace(&mut peer.unreached, true)
         };
         self.ask_behind(node);

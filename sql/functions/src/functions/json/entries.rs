@@ -64,6 +64,9 @@ pub(in crate::functions) const ENTRIES: &[Entry] = &[
         if matches!(&x[1], Datum::Array(list) if list.dims.len() > 1) {
             return Err(crate::error::SqlError::new(crate::error::SqlState::ARRAY_SUBSCRIPT_ERROR, "wrong number of array subscripts"));
         }
+        if jsonb(&x[0])?.is_scalar() {
+            return Err(invalid("cannot delete from scalar"));
+        }
         keys(&x[1])?.iter().try_fold((**jsonb(&x[0])?).clone(), |j, k| j.delete_key(k)).map(jb)
     }),
     s("jsonb_delete_idx", |_, x| jsonb(&x[0])?.delete_index(i4(&x[1])?.into()).map(jb)),

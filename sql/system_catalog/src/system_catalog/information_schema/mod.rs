@@ -17,12 +17,10 @@ use super::updatable::{Changes, DELETE, INSERT, UPDATE};
 use super::view::{Class, shown_columns};
 use super::view_usage;
 use crate::catalog::descriptor::*;
-use crate::catalog::pinned::{self, Definition};
 use crate::functions::TypeFacts;
 use crate::rights::ObjectKind;
 use crate::types::own::{self, Shape};
 use crate::types::{DataType, Datum, NO_TYPMOD, format_type};
-use std::collections::BTreeSet;
 
 /// Rows of the views of this schema.
 pub(crate) fn rows(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
@@ -174,9 +172,7 @@ fn objects(cx: &Cx<'_>, table: &str) -> Option<Vec<Row>> {
         "view_table_usage" => {
             let mut out = vec![];
             for (r, v) in cx.views() {
-                // `depends_on` also has what the views below it read.
-                let named: BTreeSet<Oid> = pinned::relations(Definition::Query, &v.query).into_iter().map(|read| read.oid).collect();
-                for read in named.into_iter().filter_map(|oid| view.class(oid)) {
+                for read in super::view_usage::direct_reads(&v.query, &v.depends_on).into_iter().filter_map(|oid| view.class(oid)) {
                     let (from, to) = (view.schema_name(r.schema), view.schema_name(read.schema()));
                     out.push(row![catalog, from, &r.name, catalog, to, read.name()]);
                 }
