@@ -142,7 +142,7 @@ impl Objects for View {
 
     fn has_routine_named(&self, name: &str) -> bool {
         let mut schemas = self.search_path.iter().filter_map(|schema| self.catalog.schema_named(self.database, schema));
-        schemas.any(|schema| self.catalog.routines_named(schema, name).into_iter().next().is_some())
+        schemas.any(|schema| !self.catalog.routines_named(schema, name).is_empty())
     }
 
     fn object_text(&self, value: &Datum, ty: DataType) -> String {
