@@ -52,7 +52,7 @@ recorded_seeds! {
     prevention: Prevention, 6;
     push_record: PushRecord, 50;
     replay: Replay, 1;
-    seen_versions: SeenVersions, 7;
+    seen_versions: SeenVersions, 15;
     lease_promise: LeasePromise, 1;
     vote_promise: VotePromise, 1;
     low_water: LowWater, 4;
