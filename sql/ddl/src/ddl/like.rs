@@ -102,7 +102,7 @@ impl DdlRun<'_> {
     pub(super) async fn like_constraints(&mut self, relation: &mut RelationDescriptor, like: &LikeClause) -> Result<()> {
         let source = self.as_shown(self.like_source(like)?);
         if like.includes("statistics") {
-            self.like_statistics(relation, &source).await?;
+            self.like_statistics(relation, &source, like.includes("comments")).await?;
         }
         let Some(from) = source.table() else { return Ok(()) };
         for check in from.checks.iter().filter(|_| like.includes("constraints")) {

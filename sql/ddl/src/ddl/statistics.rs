@@ -7,6 +7,7 @@ use super::constraint::undefined_column;
 use super::names::display;
 use crate::catalog::descriptor::StatisticsObject;
 use crate::catalog::descriptor::*;
+use crate::catalog::store::Descriptor;
 use crate::dependency::Used;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{IndexTarget, StatisticsAction, StatisticsStatement};
@@ -169,7 +170,12 @@ impl DdlRun<'_> {
     }
 
     /// The objects of `source` for a new table with its columns.
-    pub(super) async fn like_statistics(&mut self, relation: &mut RelationDescriptor, source: &RelationDescriptor) -> Result<()> {
+    pub(super) async fn like_statistics(
+        &mut self,
+        relation: &mut RelationDescriptor,
+        source: &RelationDescriptor,
+        comments: bool,
+    ) -> Result<()> {
         for object in &source.statistics {
             let name_of = |id: &u32| source.table()?.column(*id).map(|column| column.name.clone());
             let names = object.columns.iter().filter_map(name_of);
@@ -177,6 +183,9 @@ impl DdlRun<'_> {
             let name = self.free_statistics_name(relation, &columns, object.expressions.len());
             let id = self.store.allocate_oid().await?;
             relation.statistics.push(StatisticsObject { id, schema: relation.schema, name, columns, ..object.clone() });
+            if let Some(text) = self.catalog().comments.get(&object.id).filter(|_| comments).map(|comment| comment.text.clone()) {
+                self.changes.put(Descriptor::Comment(CommentDescriptor { object: id, on: Commented::Statistics(relation.id), text }));
+            }
         }
         Ok(())
     }

@@ -77,6 +77,10 @@ impl DdlRun<'_> {
                 let message = format!("cannot change data type of view column \"{}\" from {} to {}", old.name, show(old), show(new));
                 return Err(SqlError::new(SqlState::INVALID_TABLE_DEFINITION, message));
             }
+            if let Some((from, to)) = old.collation.as_ref().zip(new.collation.as_ref()).filter(|(from, to)| from != to) {
+                let message = format!("cannot change collation of view column \"{}\" from \"{from}\" to \"{to}\"", old.name);
+                return Err(SqlError::new(SqlState::INVALID_TABLE_DEFINITION, message));
+            }
             (new.comment, new.default) = (old.comment.clone(), old.default.clone());
             new.grants.clone_from(&old.grants);
         }

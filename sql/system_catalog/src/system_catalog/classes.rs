@@ -255,7 +255,7 @@ fn pg_class(cx: &Cx<'_>) -> Vec<Row> {
                 owner: relation.owner,
                 kind: if relation.partitioned.is_some() { 'I' } else { 'i' },
                 method: method_oid(index),
-                storage: index.oid,
+                storage: if relation.partitioned.is_some() { 0 } else { index.oid },
                 columns: index.keys.len() + index.included().count(),
                 rows: cx.view.catalog.row_counts.get(&relation.id).copied(),
                 row_bytes: usual_bytes(index.keys.iter().filter_map(|key| table.column(key.column))),

@@ -9,6 +9,7 @@ use crate::ddl::names::quote;
 use crate::ddl::{DdlRun, Job, JobError, VALUES};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{ConstraintDefinition, KeyDefinition, Rule};
+use crate::types::release::Release;
 
 impl DdlRun<'_> {
     pub(super) async fn add_constraint(&mut self, id: Oid, constraint: &ConstraintDefinition) -> Result<()> {
@@ -98,6 +99,9 @@ impl DdlRun<'_> {
             return Err(SqlError::new(SqlState::UNDEFINED_OBJECT, format!("index \"{name}\" does not exist")));
         };
         refuse_index(&index, table)?;
+        if primary && index.nulls_not_distinct && Release::is_18() {
+            return Err(SqlError::new(SqlState::INVALID_TABLE_DEFINITION, "primary keys cannot use NULLS NOT DISTINCT indexes"));
+        }
         let new_name = constraint.name.clone().unwrap_or_else(|| name.to_owned());
         if new_name != name {
             self.must_be_free(schema, &new_name)?;

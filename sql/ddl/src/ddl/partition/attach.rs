@@ -150,6 +150,14 @@ impl DdlRun<'_> {
             None => PartRows::Numbered(next_number(table)),
             Some(partitioned) => PartRows::Divided(division_of(table, own, &partitioned.division)?),
         };
+        let is_primary = |index: &IndexDescriptor| matches!(index.constraint, Some(ConstraintKind::Primary(_)));
+        if let Some(primary) = shown.all_indexes().find(|index| is_primary(index))
+            && own.all_indexes().any(is_primary)
+            && !own.all_indexes().any(|index| index.constraint.is_some() && has_same_entries((own, index), (shown, primary)))
+        {
+            let message = format!("multiple primary keys for table \"{}\" are not allowed", child.name);
+            return Err(SqlError::new(SqlState::INVALID_TABLE_DEFINITION, message));
+        }
         for index in own.all_indexes().filter(|i| is_declared(own, i)) {
             let stands = |other: &IndexDescriptor| is_declared(shown, other) && same_index((own, index), (shown, other));
             if index.only.is_some() || !shown.all_indexes().any(stands) {
@@ -501,16 +509,20 @@ fn names(table: &TableDescriptor, ids: impl IntoIterator<Item = u32>) -> Vec<&st
 
 /// Whether two indexes are alike, each over the columns of its own table.
 pub(super) fn same_index((own, a): InTable<'_, IndexDescriptor>, (other, b): InTable<'_, IndexDescriptor>) -> bool {
-    let order = |i: &IndexDescriptor| i.declared().iter().map(|k| (k.descending, k.nulls_first)).collect::<Vec<_>>();
-    let keys = |i: &IndexDescriptor| i.declared().iter().map(|k| k.column).collect::<Vec<_>>();
     // An index that a constraint of the table needs must belong to one in the partition.
     let constrained =
         b.constraint.is_none_or(|kind| a.constraint.is_some_and(|own| std::mem::discriminant(&own) == std::mem::discriminant(&kind)));
+    constrained && has_same_entries((own, a), (other, b))
+}
+
+/// Whether two indexes are alike, apart from the constraints that they belong to.
+fn has_same_entries((own, a): InTable<'_, IndexDescriptor>, (other, b): InTable<'_, IndexDescriptor>) -> bool {
+    let order = |i: &IndexDescriptor| i.declared().iter().map(|k| (k.descending, k.nulls_first)).collect::<Vec<_>>();
+    let keys = |i: &IndexDescriptor| i.declared().iter().map(|k| k.column).collect::<Vec<_>>();
     let said =
         |i: &IndexDescriptor| (i.unique, i.nulls_not_distinct, i.method.clone(), i.classes.clone(), i.deferrable, i.without_overlaps);
     let operators = |i: &IndexDescriptor| i.exclusion.as_ref().map(|exclusion| exclusion.operators.clone());
-    constrained
-        && said(a) == said(b)
+    said(a) == said(b)
         && operators(a) == operators(b)
         && a.collations == b.collations
         && a.predicate == b.predicate

@@ -26,7 +26,7 @@ mod referenced;
 mod remove;
 mod settle;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) use bound_order::partitioned_too_early;
 pub(super) use foreign_key::merge_foreign_keys;
@@ -125,6 +125,7 @@ impl DdlRun<'_> {
     /// What a partition has beyond its table, of which there are no rows yet.
     async fn add_own(&mut self, id: Oid, elements: &[TableElement]) -> Result<()> {
         let mut actions = vec![];
+        let mut named = BTreeSet::new();
         for element in elements {
             let column = match element {
                 TableElement::Column(column) => column,
@@ -138,6 +139,9 @@ impl DdlRun<'_> {
             let known = matches!(&relation.kind, RelationKind::View(own) if own.columns.iter().any(|c| c.name == column.name));
             if !known {
                 return Err(SqlError::new(SqlState::UNDEFINED_COLUMN, format!("column \"{}\" does not exist", column.name)));
+            }
+            if !named.insert(&column.name) {
+                return Err(SqlError::new(SqlState::DUPLICATE_COLUMN, format!("column \"{}\" specified more than once", column.name)));
             }
             let change = |change| AlterAction::AlterColumn { name: column.name.clone(), change };
             for property in &column.properties {

@@ -167,6 +167,10 @@ impl DdlRun<'_> {
                 self.no_effect("ALTER COLUMN … SET STATISTICS of a partition");
             }
             ColumnChange::Harmless(advice) => self.advise_column(partition.id, name, advice)?,
+            ColumnChange::Default(_) if column.generated.is_some() => {
+                let message = format!("column \"{name}\" of relation \"{}\" is a generated column", partition.name);
+                return Err(SqlError::new(SqlState::SYNTAX_ERROR, message));
+            }
             // Its relation has it.
             ColumnChange::Default(_) => return Ok(false),
         }

@@ -500,6 +500,12 @@ impl Binder<'_> {
             return self.fail(span, SqlState::GROUPING_ERROR, "aggregate function calls cannot be nested");
         }
         if !f.within_group.is_empty() {
+            let mut sorted = ColSet::default();
+            call.order.iter().map(|key| &key.expr).chain(&call.filter).for_each(|e| columns_of(e, &self.subqueries, &mut sorted));
+            if self.owner_of(&sorted).is_some_and(|outer| outer < owner) {
+                let message = "outer-level aggregate cannot contain a lower-level variable in its direct arguments";
+                return self.fail(span, SqlState::GROUPING_ERROR, message);
+            }
             self.scopes[owner].direct_arguments.extend(call.args.iter().take(args.exprs.len()).cloned());
         }
         if let Some(place) = self.scopes[owner].no_aggregates {

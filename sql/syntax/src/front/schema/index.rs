@@ -18,6 +18,9 @@ pub(super) fn create_index(r: &mut Reader<'_>) -> Result<Ddl> {
     let concurrently = r.accept(&["concurrently"]);
     let if_not_exists = r.accept(&["if", "not", "exists"]);
     let name = if r.word() == Some("on") { None } else { Some(r.name()?) };
+    if if_not_exists && name.is_none() {
+        return r.error();
+    }
     r.expect(&["on"])?;
     let only = r.accept(&["only"]);
     let table = r.object_name()?;

@@ -4,7 +4,7 @@ use sqlparser::tokenizer::Token;
 
 use super::parts::cascade;
 use super::unsupported;
-use crate::error::Result;
+use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::*;
 use crate::front::tokens::Reader;
 
@@ -15,6 +15,10 @@ pub(super) fn create_schema(r: &mut Reader<'_>) -> Result<Ddl> {
     let owner = if r.accept(&["authorization"]) { Some(r.name()?) } else { None };
     if name.is_none() && owner.is_none() {
         return r.error();
+    }
+    if if_not_exists && r.word() == Some("create") {
+        let error = SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, "CREATE SCHEMA IF NOT EXISTS cannot include schema elements");
+        return Err(r.source.at(error, r.tokens[r.at].span));
     }
     let mut elements = vec![];
     while !r.done() {
