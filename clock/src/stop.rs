@@ -78,7 +78,17 @@ impl Stop {
 
     /// Asks this piece of work to stop, if it is still the one that is being done.
     pub fn ask_piece(&self, piece: Piece, why: NonZeroU8) {
-        let _ = self.state.compare_exchange(piece.0, piece.0 | u64::from(why.get()), Ordering::AcqRel, Ordering::Acquire);
+        // Lack of memory may be withdrawn, so any other reason replaces it.
+        let is_open = |state: u64| state == piece.0 || state == piece.0 | u64::from(OUT_OF_MEMORY.get());
+        let _ =
+            self.state.fetch_update(Ordering::AcqRel, Ordering::Acquire, |state| is_open(state).then_some(piece.0 | u64::from(why.get())));
+    }
+
+    /// The work has freed its memory and begins again. A request to stop for another reason stands.
+    pub fn withdraw_out_of_memory(&self) {
+        let piece = self.piece().0;
+        self.grown.store(0, Ordering::Relaxed);
+        let _ = self.state.compare_exchange(piece | u64::from(OUT_OF_MEMORY.get()), piece, Ordering::AcqRel, Ordering::Acquire);
     }
 
     /// Whether the work waits for a disk read on this node.

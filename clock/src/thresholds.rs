@@ -131,7 +131,7 @@ thresholds! {
     EXCHANGE_FRAGMENTS_MIN: usize = 8, 1;
     /// Approximate bytes of one message of an exchange.
     EXCHANGE_CHUNK_BYTES: usize = 1 << 20, 256;
-    /// Values of a leading key column that a skip scan visits before it reads the rest in full.
+    /// Values of a leading key column that a skip scan visits, beyond twice its estimate, before it reads the rest in full.
     SKIP_SCAN_VALUES: usize = 256, 3;
     /// Entries of the first page of a list in an inverted index.
     POSTING_PAGE_ROWS: u64 = 256, 2;
@@ -199,6 +199,8 @@ thresholds! {
     SETTLED_PLAN_COST: f64 = 10.0, 0.0;
     /// Elements up to which `= ANY` compares them one by one, instead of hashing them.
     LINEAR_ARRAY_ELEMENTS: usize = 16, 2;
+    /// Bytes of text that a regular expression searches before it is built in the library, which takes about as long.
+    REGEXP_LIBRARY_WORK: usize = 32 << 10, 0;
     /// Estimated rows of a sort from which a cursor looks for a plan without it.
     CURSOR_SORT_ROWS: f64 = 2000.0, 4.0;
     /// Rows of a table from which a statement may get a plan for its parameters.

@@ -25,13 +25,30 @@ unsafe extern "C" {
 
 /// Starts a thread that returns free pages to the system whenever the process takes more than the heap's limit. That covers many small blocks.
 pub fn watch() -> std::io::Result<()> {
-    let watch = || loop {
+    let mut is_large = false;
+    let watch = move || loop {
         std::thread::sleep(WATCH_PERIOD);
         if meridian::serve::resident_bytes().is_some_and(|resident| resident > heap::limit()) {
+            if !std::mem::replace(&mut is_large, true) {
+                refuse_new_huge_pages();
+            }
             mi_collect(true);
         }
     };
     std::thread::Builder::new().name("memory-watch".into()).spawn(watch).map(drop)
+}
+
+/// With transparent huge pages, one allocation makes 2 MiB resident, and the kernel takes back the pages that were returned. Existing huge pages stay.
+#[allow(unsafe_code)]
+fn refuse_new_huge_pages() {
+    #[cfg(target_os = "linux")]
+    {
+        let (on, unused): (libc::c_ulong, libc::c_ulong) = (1, 0);
+        // SAFETY: the call takes no pointer, and changes only the size of the pages that the kernel maps.
+        if unsafe { libc::prctl(libc::PR_SET_THP_DISABLE, on, unused, unused, unused) } != 0 {
+            tracing::warn!(error = %std::io::Error::last_os_error(), "transparent huge pages stay on, so the node may exceed its memory budget");
+        }
+    }
 }
 
 #[inline]

@@ -1,6 +1,7 @@
 //! The integration tests of SQL on simulated clusters: one executable, with a module for each file.
 
 mod adaptive_joins;
+mod advisory_batches;
 mod allocations;
 mod attribute_types;
 mod citext_search_path;
@@ -14,6 +15,7 @@ mod fixture;
 mod forwarded_calls;
 mod fragments;
 mod grown_tables;
+mod growth;
 mod history_access;
 mod index_companions;
 mod indexes;

@@ -65,6 +65,8 @@ impl Version {
     pub const LOCAL_READS: Version = Version(11);
     /// The first with comments on policies, statistics objects, collations, publications and subscriptions.
     pub const MORE_COMMENTS: Version = Version(11);
+    /// The first in which a user's aggregate has an inverse function.
+    pub const MOVING_AGGREGATES: Version = Version(11);
     /// The newest that this release reads and writes.
     pub const NEWEST: Version = Version::EXACT_BULK_LOCKS;
 

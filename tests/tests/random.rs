@@ -99,7 +99,17 @@ fn scripts_run_as_on_postgresql_15() -> anyhow::Result<()> {
 
 #[test]
 fn patterns_match_as_in_postgresql_15() -> anyhow::Result<()> {
-    let (postgres, meridian) = (Postgres::start()?, Meridian::start()?);
+    compare_patterns(Meridian::start()?)
+}
+
+/// A pattern is built in the library only after much use.
+#[test]
+fn much_used_patterns_match_as_in_postgresql_15() -> anyhow::Result<()> {
+    compare_patterns(Meridian::start_with_env(&[("MERIDIAN_LOW_THRESHOLDS", "REGEXP_LIBRARY_WORK")])?)
+}
+
+fn compare_patterns(meridian: Meridian) -> anyhow::Result<()> {
+    let postgres = Postgres::start()?;
     let mut sides = Sides::new(postgres.port, meridian.port);
     let mut findings = Vec::new();
     seeds(PATTERN_SEEDS, |seed| {

@@ -117,7 +117,9 @@ impl NodeStatus for Status {
 
     fn metrics(&self) -> Vec<Metric> {
         let mut metrics = store::metrics(&*self.engine);
-        metrics.extend(self.memory.metrics());
+        let owners = self.node.lock().as_ref().map(|(node, _)| (node.kv.row_cache_usage().bytes, node.database.compiled_routine_bytes()));
+        let (row_cache, routines) = owners.unwrap_or_default();
+        metrics.extend(self.memory.metrics(row_cache, routines));
         metrics.extend(crate::otlp::metrics());
         metrics.extend(self.security.metrics());
         metrics.extend(crate::logging::metrics());

@@ -57,6 +57,11 @@ pub(crate) fn lost(error: std::io::Error) -> SqlError {
     SqlError::new(SqlState::CONNECTION_FAILURE, format!("connection to client lost: {error}"))
 }
 
+/// Whether an empty buffer has an allocation of more than `bytes`. Its capacity leaves out what was consumed.
+fn is_larger_than(buffer: &mut BytesMut, bytes: usize) -> bool {
+    buffer.try_reclaim(bytes + 1)
+}
+
 impl ClientIo {
     /// Streams over `socket`; messages longer than `max_message_bytes` are refused.
     pub fn new(socket: Socket, max_message_bytes: usize) -> Self {
@@ -167,7 +172,7 @@ impl ClientIo {
             if let Some(message) = self.buffered_message()? {
                 return Ok(Some(message));
             }
-            if self.input.is_empty() && self.input.capacity() > 4 * IDLE_BUFFER_BYTES {
+            if self.input.is_empty() && is_larger_than(&mut self.input, 4 * IDLE_BUFFER_BYTES) {
                 self.input = BytesMut::new();
             }
             if !self.fill().await? {
@@ -264,7 +269,7 @@ impl ClientIo {
     pub async fn flush(&mut self) -> Result<()> {
         if !self.output.is_empty() || self.held().is_some() {
             self.send_output().await?;
-            if self.output.capacity() > 4 * FLUSH_BYTES {
+            if is_larger_than(&mut self.output, 4 * FLUSH_BYTES) {
                 self.output = BytesMut::new();
             }
         }

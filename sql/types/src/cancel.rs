@@ -88,6 +88,11 @@ pub fn hurry_or_unwind() {
     }
 }
 
+/// The items, with [`check_or_unwind`] before each: for the outer loop of a function whose time is the product of two lengths.
+pub fn checked<T>(items: impl IntoIterator<Item = T>) -> impl Iterator<Item = T> {
+    items.into_iter().inspect(|_| check_or_unwind())
+}
+
 /// What unwinds from [`check_or_unwind`].
 struct Cancelled;
 
@@ -206,6 +211,10 @@ impl CancelToken {
     pub fn clean_up(&mut self) {
         self.set_deadline(None);
         self.shared.stop.begin();
+    }
+    /// The statement has freed its memory and runs again.
+    pub fn withdraw_out_of_memory(&self) {
+        self.shared.stop.withdraw_out_of_memory();
     }
     /// Whether the session is to end.
     pub fn is_ended(&self) -> bool {

@@ -142,6 +142,15 @@ SELECT count(*) FROM generate_series(1, 10000) n WHERE repeat('ab', 10000000 + n
 -- json that is read
 SELECT max(jsonb_array_length(('[' || repeat('{"a": [1, 2, {"b": null}]}, ', 300000 + n) || '1]')::jsonb)) FROM generate_series(1, 1000) n;
 
+-- jsonb containment
+SELECT j @> j FROM (SELECT jsonb_agg(jsonb_build_object('a', n)) AS j FROM generate_series(1, 20000) n) x, generate_series(1, 1000);
+
+-- polygons
+SELECT polygon(30000, circle '<(0,0),10>') <-> polygon(30000 + n, circle '<(50,0),9>') FROM generate_series(1, 1000) n;
+
+-- bit string that is searched
+SELECT position((repeat('0', 400000 + n) || '1')::varbit IN repeat('0', 900000)::varbit) FROM generate_series(1, 1000) n;
+
 -- json that is written
 SELECT max(length(to_json(array_fill(repeat('"', n), ARRAY[1000000]))::text)) FROM generate_series(1, 1000) n;
 

@@ -180,6 +180,35 @@ fn sessions_share_the_budget() -> Result<()> {
 }
 
 #[test]
+fn many_sessions_stay_within_the_budget() -> Result<()> {
+    within_budget("many-sessions", 358, |port, _| {
+        let mut client = connect(port)?;
+        expect(&mut client, "CREATE TABLE t AS SELECT g AS id, md5(g::text) AS s FROM generate_series(1, 10000) g; ANALYZE t", "")?;
+        let mut sessions = (0..80).map(|_| connect(port)).collect::<Result<Vec<_>>>()?;
+
+        // Idle sessions keep neither a long message nor many compiled routines.
+        let long = format!("SELECT length('{}')", "x".repeat(3_000_000));
+        sessions.iter_mut().try_for_each(|session| expect(session, &long, "3000000"))?;
+        let body = "SELECT id + x INTO x FROM t LIMIT 1;".repeat(200);
+        expect(
+            &mut client,
+            &format!("CREATE FUNCTION f() RETURNS int LANGUAGE plpgsql AS $$ DECLARE x int; BEGIN {body} RETURN 1; END $$"),
+            "",
+        )?;
+        sessions.iter_mut().try_for_each(|session| expect(session, "SELECT f()", "1"))?;
+
+        // Together these reports need several times the budget.
+        let report = "SELECT jsonb_array_length(jsonb_agg(t ORDER BY s)) FROM t";
+        std::thread::scope(|scope| {
+            let reports: Vec<_> = sessions.iter_mut().map(|session| scope.spawn(|| expect(session, report, "10000"))).collect();
+            expect(&mut client, "SELECT 1", "1")?;
+            reports.into_iter().try_for_each(|report| report.join().map_err(|_| anyhow::anyhow!("a report's thread panicked"))?)
+        })?;
+        expect(&mut client, &"SELECT;".repeat(20_000), "")
+    })
+}
+
+#[test]
 fn deep_values_can_be_read_indexed_compared_and_deleted() -> Result<()> {
     let nested = |depth: usize| format!("(repeat('{{\"a\":[', {0}) || '1' || repeat(']}}', {0}))::jsonb", depth / 2);
     let (deepest, terms) = (nested(10_000), |count: usize| format!("(repeat('a & ', {count}) || 'b')::tsquery"));

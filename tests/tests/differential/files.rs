@@ -46,7 +46,7 @@ file_tests! {
     temporary_routines triggers triggers_and_keys triggers_catalog triggers_order triggers_reentrant type_collations user_casts
     user_operators user_text_search volatile_sources volume whole_rows write_targets
     constraint_names qualified_columns input_output view_origins catalog_groups generated_by_routines
-    parameters_in_commands domain_overloads ctid_ranges refused_definitions
+    parameters_in_commands domain_overloads ctid_ranges refused_definitions key_lists sliding_frames
 }
 
 file_tests! {

@@ -5,6 +5,7 @@ use std::pin::pin;
 
 use bytes::Bytes;
 use futures::future::join_all;
+use itertools::{Either, Itertools};
 use meridian_clock::Timestamp;
 use meridian_clock::controls::Control;
 use meridian_clock::heavy;
@@ -695,25 +696,20 @@ impl Txn {
         direction: Direction,
         all: bool,
         spilled: &'a [SpilledRow],
-    ) -> Vec<(&'a Key, &'a Option<Bytes>)> {
-        let mut own: Vec<_> = self.buffer.range(stretch, all).collect();
-        if !spilled.is_empty() {
-            own.extend(spilled.iter().filter(|row| stretch.contains(&row.key)).map(|row| (&row.key, &row.value)));
-            own.sort_by_key(|(key, _)| *key);
-            own.dedup_by_key(|(key, _)| *key);
-        }
-        if direction == Direction::Reverse {
-            own.reverse();
-        }
-        own
+    ) -> impl Iterator<Item = (&'a Key, &'a Option<Bytes>)> + use<'a> {
+        let (is_forward, buffered) = (direction == Direction::Forward, self.buffer.range(stretch, all));
+        let mut spilled: Vec<_> = spilled.iter().filter(|row| stretch.contains(&row.key)).map(|row| (&row.key, &row.value)).collect();
+        spilled.sort_by(|a, b| if is_forward { a.0.cmp(b.0) } else { b.0.cmp(a.0) });
+        let buffered = if is_forward { Either::Left(buffered) } else { Either::Right(buffered.rev()) };
+        buffered.merge_by(spilled, move |a, b| if is_forward { a.0 <= b.0 } else { a.0 >= b.0 }).dedup_by(|a, b| a.0 == b.0)
     }
 
     /// Lays the own writes over the rows of a stretch and, if the scan has a program, runs it here. Answers the key after which the page was cut by its row
     /// limit, if it was.
-    pub(super) fn overlay(
+    pub(super) fn overlay<'a>(
         &self,
         scan: &Scan,
-        own: Vec<(&Key, &Option<Bytes>)>,
+        own: impl Iterator<Item = (&'a Key, &'a Option<Bytes>)>,
         rows: Vec<(Key, Bytes)>,
         there: bool,
         page: &mut Page,
@@ -724,7 +720,7 @@ impl Txn {
             None => None,
         };
         let limit = if scan.limit_rows == 0 { usize::MAX } else { usize::try_from(scan.limit_rows).unwrap_or(usize::MAX) };
-        let (mut stored, mut own) = (rows.into_iter().peekable(), own.into_iter().peekable());
+        let (mut stored, mut own) = (rows.into_iter().peekable(), own.peekable());
         loop {
             if page.rows.len() >= limit {
                 break;

@@ -29,7 +29,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join_all};
+use itertools::Itertools;
 use meridian_clock::Timestamp;
 use meridian_replication::api::NodeId;
 use meridian_storage::mvcc::{AttemptId, Direction};
@@ -52,6 +53,8 @@ const RENEW_EVERY: Duration = Duration::from_secs(3);
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
 /// Tries of the short transactions before their conflict is reported.
 const TRIES_MAX: u32 = 100;
+/// Locks that one short transaction writes or removes.
+const BATCH_MAX: usize = 1024;
 /// Locks that one session may hold.
 const HELD_MAX: usize = 100_000;
 
@@ -246,12 +249,14 @@ impl SessionLocks {
     }
 }
 
+/// The name of a lock, and how strongly an owner is to hold it.
+type Holding = (Vec<u8>, Option<LockStrength>);
+
 /// Undoes a half-made acquisition, also when the caller stops waiting for it.
 struct HalfMade {
     gateway: Arc<Gateway>,
     attempt: AttemptId,
-    name: Vec<u8>,
-    before: Option<LockStrength>,
+    before: Vec<Holding>,
     /// A row may have been written.
     claimed: bool,
     turn: Option<OwnedMutexGuard<()>>,
@@ -263,13 +268,13 @@ impl Drop for HalfMade {
         if tokio::runtime::Handle::try_current().is_err() {
             return;
         }
-        let (gateway, attempt, name, before) = (self.gateway.clone(), self.attempt, std::mem::take(&mut self.name), self.before);
+        let (gateway, attempt, before) = (self.gateway.clone(), self.attempt, std::mem::take(&mut self.before));
         let claimed = self.claimed;
         self.gateway.router.tasks.spawn(async move {
             let _turn = turn;
             let undone = match claimed {
-                true => set(&gateway, attempt, &name, before).await,
-                false => unlock(&gateway, attempt, &name, before).await,
+                true => set(&gateway, attempt, &before).await,
+                false => unlock(&gateway, attempt, &before).await,
             };
             if let Err(error) = undone {
                 tracing::warn!(%error, "a session lock that was given up stays until its session ends");
@@ -278,43 +283,51 @@ impl Drop for HalfMade {
     }
 }
 
-/// Makes row and lock table say that `attempt` holds the lock so strongly (at most as it did), or not at all.
-async fn set(gateway: &Arc<Gateway>, attempt: AttemptId, name: &[u8], keep: Option<LockStrength>) -> Result<(), KvError> {
-    let row = holder_key(name, attempt);
-    let mut tries = 0;
-    loop {
-        let mut txn = short(gateway);
-        match keep {
-            Some(strength) => txn.put(row.clone(), encoded(strength), Expect::AsRead)?,
-            None => txn.delete(row.clone())?,
+/// Makes rows and lock table say that `attempt` holds each lock so strongly (at most as it did), or not at all.
+async fn set(gateway: &Arc<Gateway>, attempt: AttemptId, holdings: &[Holding]) -> Result<(), KvError> {
+    for batch in holdings.chunks(BATCH_MAX) {
+        let mut tries = 0;
+        loop {
+            let mut txn = short(gateway);
+            for (name, keep) in batch {
+                match keep {
+                    Some(strength) => txn.put(holder_key(name, attempt), encoded(*strength), Expect::AsRead)?,
+                    None => txn.delete(holder_key(name, attempt))?,
+                }
+            }
+            match txn.commit().await {
+                Ok(_) => break,
+                Err(KvError::Retry { .. }) if tries < TRIES_MAX => tries += 1,
+                Err(error) => return Err(error),
+            }
         }
-        match txn.commit().await {
-            Ok(_) => break,
-            Err(KvError::Retry { .. }) if tries < TRIES_MAX => tries += 1,
-            Err(error) => return Err(error),
-        }
+        unlock(gateway, attempt, batch).await?;
     }
-    unlock(gateway, attempt, name, keep).await
+    Ok(())
 }
 
 /// The same in the lock table alone.
-async fn unlock(gateway: &Arc<Gateway>, attempt: AttemptId, name: &[u8], keep: Option<LockStrength>) -> Result<(), KvError> {
-    let (key, header) = (lock_key(name), Header::new(attempt, Timestamp::ZERO));
-    let outcome = gateway.router.ask(&key, &header, &Request::Unlock { key: key.clone(), keep }).await;
+async fn unlock(gateway: &Arc<Gateway>, attempt: AttemptId, holdings: &[Holding]) -> Result<(), KvError> {
+    let header = Header::new(attempt, Timestamp::ZERO);
+    let request = |(name, keep): &Holding| (lock_key(name), Request::Unlock { key: lock_key(name), keep: *keep });
+    let requests: Vec<(Key, Request)> = holdings.iter().map(request).collect();
+    let outcomes = join_all(requests.iter().map(|(key, request)| gateway.router.ask(key, &header, request))).await;
     gateway.router.registry.has_unlocked(attempt);
-    outcome.map(|_| ())
+    outcomes.into_iter().try_for_each(|outcome| outcome.map(drop))
 }
 
-/// Asks for the place in the lock table.
-async fn queue(gateway: &Arc<Gateway>, attempt: AttemptId, key: &Key, lock: Locking) -> Result<(), KvError> {
+/// Asks for the places in the lock table, in order.
+async fn queue(gateway: &Arc<Gateway>, attempt: AttemptId, mut keys: &[Key], lock: Locking) -> Result<(), KvError> {
     let router = &gateway.router;
     let mut backoff: Option<Backoff> = None;
-    loop {
-        let route = router.route(key).await?;
+    while let [first, others @ ..] = keys {
+        let route = router.route(first).await?;
+        let (here, later) = keys.split_at(1 + others.iter().take_while(|key| route.span.contains(key)).count());
+        let gets = here.iter().map(|key| PointGet { key: key.clone(), lock: Some(lock) }).collect();
         let header = Header::new(attempt, gateway.clock.now().latest);
         let asked = Instant::now();
-        match router.send(&route, &header, Request::Get { gets: vec![PointGet { key: key.clone(), lock: Some(lock) }] }).await {
-            Ok(Response::Points(_)) => return Ok(()),
+        match router.send(&route, &header, Request::Get { gets }).await {
+            Ok(Response::Points(_)) => keys = later,
             Ok(other) => return Err(unexpected(&other)),
             Err(SendError::Kv(error)) => return Err(error),
             Err(SendError::Stale | SendError::Unknown(_) | SendError::NoAnswer(_)) => {
@@ -326,34 +339,36 @@ async fn queue(gateway: &Arc<Gateway>, attempt: AttemptId, key: &Key, lock: Lock
             }
         }
     }
+    Ok(())
 }
 
-/// Writes the row of `attempt`, unless the row of another owner is in the way. Returns the owners of such rows.
-async fn claim(gateway: &Arc<Gateway>, attempt: AttemptId, name: &[u8], strength: LockStrength) -> Result<Vec<AttemptId>, KvError> {
+/// Writes the rows of `attempt`, unless a row of another owner is in the way. Returns the owners of such rows.
+async fn claim(gateway: &Arc<Gateway>, attempt: AttemptId, names: &[&[u8]], strength: LockStrength) -> Result<Vec<AttemptId>, KvError> {
     let (mut txn, mut others) = (short(gateway), Vec::new());
-    let mut left = Some(Span::prefix(holders(name)));
-    while let Some(span) = left {
-        let page = txn.scan(all_of(span)).await?;
-        for (key, value) in page.rows {
-            let (Some(owner), Ok(theirs)) = (holder_of(&key), postcard::from_bytes::<LockStrength>(&value)) else {
-                return Err(KvError::Corruption("a row of a session lock cannot be read".into()));
-            };
-            if owner == attempt || !conflicts(theirs, strength) {
-                continue;
+    let mut left: Vec<Span> = names.iter().map(|name| Span::prefix(holders(name))).collect();
+    while !left.is_empty() {
+        for page in txn.scan_many(left.drain(..).map(all_of).collect()).await? {
+            for (key, value) in page.rows {
+                let (Some(owner), Ok(theirs)) = (holder_of(&key), postcard::from_bytes::<LockStrength>(&value)) else {
+                    return Err(KvError::Corruption("a row of a session lock cannot be read".into()));
+                };
+                if owner == attempt || !conflicts(theirs, strength) {
+                    continue;
+                }
+                if is_gone(gateway, &mut txn, owner).await? {
+                    txn.delete(key)?;
+                } else {
+                    others.push(owner);
+                }
             }
-            if is_gone(gateway, &mut txn, owner).await? {
-                txn.delete(key)?;
-            } else {
-                others.push(owner);
-            }
+            left.extend(page.resume);
         }
-        left = page.resume;
     }
     if !others.is_empty() {
         txn.rollback().await;
         return Ok(others);
     }
-    txn.put(holder_key(name, attempt), encoded(strength), Expect::AsRead)?;
+    names.iter().try_for_each(|name| txn.put(holder_key(name, attempt), encoded(strength), Expect::AsRead))?;
     txn.commit().await.map(|_| others)
 }
 
@@ -386,28 +401,46 @@ impl SessionLocks {
     /// # Errors
     /// [`KvError::LockTimeout`], [`KvError::Deadlock`], or the range cannot be reached; nothing has changed then.
     pub fn acquire<'a>(&'a mut self, name: &'a [u8], strength: LockStrength, wait: LockWait) -> BoxFuture<'a, Result<bool, KvError>> {
+        self.acquire_together(vec![name], strength, wait)
+    }
+
+    /// Takes all of these locks with one write, if that needs no wait. `false`: it has taken none.
+    ///
+    /// # Errors
+    /// As [`SessionLocks::acquire`].
+    pub fn acquire_if_free<'a>(&'a mut self, names: Vec<&'a [u8]>, strength: LockStrength) -> BoxFuture<'a, Result<bool, KvError>> {
+        self.acquire_together(names, strength, LockWait::NoWait)
+    }
+
+    fn acquire_together<'a>(
+        &'a mut self,
+        names: Vec<&'a [u8]>,
+        strength: LockStrength,
+        wait: LockWait,
+    ) -> BoxFuture<'a, Result<bool, KvError>> {
         Box::pin(async move {
             let turn = self.turn.clone().lock_owned().await;
             let gateway = self.gateway.clone();
             gateway.lease.ensure(&gateway).await?;
             self.retire_idle_owner();
             let owner = self.owner();
-            let before = owner.held.get(name).copied();
-            if before.is_some_and(|held| held >= strength) {
-                return Ok(true);
-            }
-            if owner.held.len() >= HELD_MAX {
+            let is_missing = |name: &&[u8]| owner.held.get(*name).is_none_or(|held| *held < strength);
+            let names: Vec<&[u8]> = names.into_iter().filter(is_missing).unique().collect();
+            let keys: Vec<Key> = names.iter().map(|name| lock_key(name)).collect();
+            let Some(key) = keys.first() else { return Ok(true) };
+            if owner.held.len() + names.len() > HELD_MAX {
                 return Err(KvError::LimitExceeded(format!("a session may hold at most {HELD_MAX} advisory locks")));
             }
+            let before = names.iter().map(|name| (name.to_vec(), owner.held.get(*name).copied())).collect();
             let (attempt, live) = (owner.attempt, owner.live.clone());
             let deadline = match wait {
                 LockWait::Block(Some(limit)) => Some(Instant::now() + limit),
                 _ => None,
             };
-            let mut half = HalfMade { gateway: gateway.clone(), attempt, name: name.to_vec(), before, claimed: false, turn: Some(turn) };
-            let (key, mut generation) = (lock_key(name), 0);
+            let mut half = HalfMade { gateway: gateway.clone(), attempt, before, claimed: false, turn: Some(turn) };
+            let mut generation = 0;
             let outcome = async {
-                let waiting = queue(&gateway, attempt, &key, Locking { strength, wait });
+                let waiting = queue(&gateway, attempt, &keys, Locking { strength, wait });
                 let waited = tokio::select! {
                     biased;
                     verdict = live.condemned() => Err(verdict),
@@ -425,11 +458,11 @@ impl SessionLocks {
                     // A gap in the lease during the wait has cost this lock nothing.
                     gateway.lease.ensure(&gateway).await?;
                     generation = gateway.lease.generation.load(Ordering::Acquire);
-                    match claim(&gateway, attempt, name, strength).await {
+                    match claim(&gateway, attempt, &names, strength).await {
                         Ok(holders) if holders.is_empty() => return Ok(true),
                         Ok(_) if !matches!(wait, LockWait::Block(_)) => return Ok(false),
                         Ok(_) if deadline.is_some_and(|d| Instant::now() >= d) => return Err(KvError::LockTimeout { key: key.clone() }),
-                        Ok(holders) => wait_for_rows(&gateway, attempt, &live, &key, holders).await?,
+                        Ok(holders) => wait_for_rows(&gateway, attempt, &live, key, holders).await?,
                         Err(KvError::Retry { .. }) if tries < TRIES_MAX => tries += 1,
                         Err(error) => return Err(error),
                     }
@@ -445,7 +478,7 @@ impl SessionLocks {
                     if owner.held.is_empty() {
                         owner.generation = generation;
                     }
-                    owner.held.insert(name.to_vec(), strength);
+                    owner.held.extend(names.iter().map(|name| (name.to_vec(), strength)));
                     Ok(true)
                 }
                 // Dropping `half` takes back what there is.
@@ -456,22 +489,32 @@ impl SessionLocks {
 
     /// Gives a lock up, or all of it but `keep`.
     pub fn release<'a>(&'a mut self, name: &'a [u8], keep: Option<LockStrength>) -> BoxFuture<'a, Result<(), KvError>> {
+        self.release_together(vec![(name.to_vec(), keep)])
+    }
+
+    /// [`SessionLocks::release`] for many locks, with one write for each batch.
+    pub fn release_together(&mut self, mut holdings: Vec<(Vec<u8>, Option<LockStrength>)>) -> BoxFuture<'_, Result<(), KvError>> {
         Box::pin(async move {
             let turn = self.turn.clone().lock_owned().await;
             let Some(owner) = &mut self.owner else { return Ok(()) };
-            let Some(held) = owner.held.get_mut(name) else { return Ok(()) };
-            match keep {
-                Some(strength) if strength >= *held => return Ok(()),
-                Some(strength) => *held = strength,
-                None => {
-                    owner.held.remove(name);
+            holdings.retain(|(name, keep)| {
+                let is_weaker = owner.held.get(name).is_some_and(|held| *keep < Some(*held));
+                if is_weaker {
+                    match keep {
+                        Some(strength) => owner.held.insert(name.clone(), *strength),
+                        None => owner.held.remove(name),
+                    };
                 }
+                is_weaker
+            });
+            if holdings.is_empty() {
+                return Ok(());
             }
             // A task of its own: a caller that goes away must not leave half of it done.
-            let (gateway, attempt, name) = (self.gateway.clone(), owner.attempt, name.to_vec());
+            let (gateway, attempt) = (self.gateway.clone(), owner.attempt);
             let release = async move {
                 let _turn = turn;
-                set(&gateway, attempt, &name, keep).await
+                set(&gateway, attempt, &holdings).await
             };
             match self.gateway.router.tasks.spawn(release).await {
                 Ok(outcome) => outcome,
@@ -510,11 +553,9 @@ impl Drop for SessionLocks {
         let turn = self.turn.clone();
         tasks.spawn(async move {
             let _turn = turn.lock_owned().await;
-            for name in owner.held.into_keys() {
-                if let Err(error) = set(&gateway, owner.attempt, &name, None).await {
-                    tracing::debug!(%error, "the row of a session lock is left to those who meet it");
-                    break;
-                }
+            let holdings: Vec<Holding> = owner.held.into_keys().map(|name| (name, None)).collect();
+            if let Err(error) = set(&gateway, owner.attempt, &holdings).await {
+                tracing::debug!(%error, "the row of a session lock is left to those who meet it");
             }
         });
     }

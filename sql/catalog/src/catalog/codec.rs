@@ -533,6 +533,13 @@ impl Descriptor {
             let message = "a comment on this kind of object needs the cluster's upgrade to be finalized";
             return Err(SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
         }
+        if let Descriptor::Routines(overloads) = self
+            && overloads.routines.iter().any(|routine| matches!(routine.body, super::routine::Body::MovingAggregate { .. }))
+            && active < Version::MOVING_AGGREGATES
+        {
+            let message = "an aggregate with MSFUNC needs the cluster's upgrade to be finalized";
+            return Err(SqlError::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+        }
         let mut writer = Writer::new(self, active).map_err(|e| SqlError::internal(format!("encoding for the catalog: {e}")))?;
         self.write_tail(&mut writer)?;
         Ok(writer.finish().into())

@@ -119,6 +119,32 @@ pub enum Body {
     Atomic(Vec<String>),
     /// `CREATE AGGREGATE`.
     Aggregate(Aggregate),
+    /// `CREATE AGGREGATE` with `MSFUNC`. It needs `Version::MOVING_AGGREGATES`.
+    MovingAggregate {
+        /// What groups use, and frames that never lose a row.
+        plain: Aggregate,
+        /// `MSFUNC`, `MSTYPE` and the other options with an `M`.
+        moving: Aggregate,
+        /// `MINVFUNC`
+        inverse: Oid,
+    },
+}
+
+impl Body {
+    /// The definition of an aggregate for groups.
+    pub fn aggregate(&self) -> Option<&Aggregate> {
+        self.aggregates().next()
+    }
+
+    /// That definition, and the one for moving frames.
+    pub fn aggregates(&self) -> impl Iterator<Item = &Aggregate> {
+        let both = match self {
+            Body::Aggregate(plain) => [Some(plain), None],
+            Body::MovingAggregate { plain, moving, .. } => [Some(plain), Some(moving)],
+            Body::Source(_) | Body::Return(_) | Body::Atomic(_) => [None, None],
+        };
+        both.into_iter().flatten()
+    }
 }
 
 /// The definition of an aggregate.
@@ -295,22 +321,25 @@ impl Routine {
         let body = match &self.body {
             Body::Return(query) => std::slice::from_ref(query),
             Body::Atomic(queries) => &queries[..],
-            Body::Source(_) | Body::Aggregate(_) => &[],
+            Body::Source(_) | Body::Aggregate(_) | Body::MovingAggregate { .. } => &[],
         };
         self.parameters.iter().filter_map(|parameter| parameter.default.as_ref()).chain(body)
     }
 
     /// The types in its signature, and the state of an aggregate.
     pub fn types(&self) -> impl Iterator<Item = DataType> {
-        let state = if let Body::Aggregate(aggregate) = &self.body { Some(aggregate.state) } else { None };
+        let state = self.body.aggregates().map(|aggregate| aggregate.state);
         self.parameters.iter().map(|parameter| parameter.ty).chain([self.returns]).chain(state)
     }
 
     /// The other routines that it cannot exist without.
     pub fn called_routines(&self) -> Vec<Oid> {
         let mut called: Vec<Oid> = self.definitions().flat_map(|text| pinned_in(text)).collect();
-        if let Body::Aggregate(aggregate) = &self.body {
+        for aggregate in self.body.aggregates() {
             called.extend([Some(aggregate.transition), aggregate.finisher, aggregate.combiner].into_iter().flatten());
+        }
+        if let Body::MovingAggregate { inverse, .. } = &self.body {
+            called.push(*inverse);
         }
         called.retain(|oid| *oid >= FIRST_OID && *oid != self.id);
         called

@@ -34,7 +34,7 @@ impl DdlRun<'_> {
             match &mut routine.body {
                 Body::Return(text) => rewrite(Definition::Query, text),
                 Body::Atomic(statements) => statements.iter_mut().for_each(|text| rewrite(Definition::Query, text)),
-                Body::Source(_) | Body::Aggregate(_) => {}
+                Body::Source(_) | Body::Aggregate(_) | Body::MovingAggregate { .. } => {}
             }
             self.replace_routine(routine);
         }

@@ -55,6 +55,11 @@ pub trait ExecutorFunctions: Send {
     /// Calls `function`; strictness has been seen to.
     async fn call(&mut self, function: &'static FunctionDef, args: &[Datum]) -> Result<Datum>;
 
+    /// Calls an advisory lock `function` with each list of arguments, in order.
+    async fn call_advisory(&mut self, function: &'static FunctionDef, _calls: &[Vec<Datum>]) -> Result<Vec<Datum>> {
+        Err(SqlError::unsupported(format!("{}() here", function.name)))
+    }
+
     /// Calls a set-returning `function` under the settings in `view`, and passes each row to `emit`.
     async fn call_set(
         &mut self,

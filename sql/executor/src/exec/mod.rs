@@ -18,6 +18,7 @@
 //!   fk             foreign keys: checks, actions, deferral
 //!   trigger        triggers: firing, the queue of AFTER events, transition tables
 //!   sequence       nextval and friends
+//!   advisory_locks the locks of a batch of rows, taken together
 //!   transaction_id transaction IDs, and the xmin of written rows
 //!   view_functions functions that read a system view
 //!   routine        calls of users' functions, which the session runs
@@ -31,6 +32,7 @@
 //! A statement that writes runs to its end on the first call (PostgreSQL does the same for RETURNING and data-modifying CTEs): its rows are
 //! kept, foreign keys are checked, and only then is the first row handed out.
 
+mod advisory_locks;
 pub mod backfill;
 pub mod batch;
 mod check;

@@ -10,6 +10,7 @@ use meridian_txn::Txn;
 
 use super::context::ExecContext;
 use super::fk::DeferredChecks;
+use super::relational::window_frame::Bounds;
 use super::sequence::Sequences;
 use super::spill::RowStore;
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
@@ -38,6 +39,18 @@ pub enum RoutineCall<'a> {
     Function(&'a Callee, &'a [Datum]),
     /// A trigger function.
     Trigger(&'a TriggerCall),
+    /// An aggregate over each frame of a partition. It returns a set, with a value for each row.
+    Frames(&'a Callee, &'a WindowPartition<'a>),
+}
+
+/// The rows of a partition, for a user's aggregate.
+pub struct WindowPartition<'a> {
+    /// A record of arguments for each row, or NULL if FILTER leaves it out.
+    pub rows: &'a [Datum],
+    /// The frame of each row.
+    pub frames: &'a Bounds,
+    /// The aggregate uses its inverse function, if it has one.
+    pub may_remove_rows: bool,
 }
 
 /// One firing of a trigger.
@@ -111,7 +124,21 @@ pub(crate) async fn call_set(
     cx: &mut ExecContext<'_>,
     emit: &mut (dyn FnMut(Vec<Datum>) -> Result<()> + Send),
 ) -> Result<()> {
-    let mut values = match run_function(args, cx).await? {
+    emit_values(run_function(args, cx).await?, cx, emit)
+}
+
+/// Calls an aggregate over each frame of a partition: `emit` gets each value as a row of one column.
+pub(crate) async fn fold_frames(
+    callee: &Callee,
+    partition: &WindowPartition<'_>,
+    cx: &mut ExecContext<'_>,
+    emit: &mut (dyn FnMut(Vec<Datum>) -> Result<()> + Send),
+) -> Result<()> {
+    emit_values(run(RoutineCall::Frames(callee, partition), cx).await?, cx, emit)
+}
+
+fn emit_values(returned: Returned, cx: &ExecContext<'_>, emit: &mut (dyn FnMut(Vec<Datum>) -> Result<()> + Send)) -> Result<()> {
+    let mut values = match returned {
         Returned::Value(value) => return emit(vec![value]),
         Returned::Set(values) => values,
     };

@@ -214,13 +214,7 @@ async fn call_other(function: &'static FunctionDef, args: &[Datum], cx: &mut Exe
             if function.name == "set_config" {
                 cx.refresh_settings();
             }
-            if matches!(
-                function.name,
-                "pg_advisory_lock" | "pg_advisory_lock_shared" | "pg_advisory_xact_lock" | "pg_advisory_xact_lock_shared"
-            ) {
-                // What was done under the lock before is what the transaction must see; its snapshot may be older than its wait.
-                cancel.run(cx.txn.advance()).await?.map_err(kv_error)?;
-            }
+            super::advisory_locks::after_call(function, cx).await?;
             Ok(value)
         }
     }

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use super::advisory_locks::LockColumn;
 use super::batch::RowBatch;
 use super::context::{ExecContext, node_id};
 use super::eval::{EvalCx, Pending, Slot, SubRows, eval};
@@ -233,6 +234,9 @@ pub(super) async fn project_until(
     cx: &mut ExecContext<'_>,
 ) -> Result<RowBatch> {
     if suspending {
+        if let Some(column) = (input.len > 1).then(|| LockColumn::of(exprs)).flatten() {
+            return Box::pin(column.project(exprs, input, is_enough, cx)).await;
+        }
         let around = cx.state.rows_to_come;
         let outcome = project_suspending(exprs, input, around, is_enough, cx).await;
         cx.state.rows_to_come = around;
@@ -286,7 +290,10 @@ async fn project_suspending(
 /// Keeps the rows of a batch for which `predicate` is true.
 pub(crate) async fn filter(predicate: &Expr, suspending: bool, batch: &mut RowBatch, cx: &mut ExecContext<'_>) -> Result<()> {
     let mut keep = Vec::with_capacity(batch.len);
-    if suspending {
+    if let Some(column) = (suspending && batch.len > 1).then(|| LockColumn::of(&[predicate])).flatten() {
+        let results = Box::pin(column.project(&[predicate], batch, |_| false, cx)).await?;
+        keep.extend(results.datums.iter().map(|result| matches!(result, Datum::Bool(true))));
+    } else if suspending {
         for row in batch.rows() {
             keep.push(matches!(eval_suspending(predicate, row, cx).await?, Datum::Bool(true)));
         }

@@ -68,7 +68,7 @@ pub(super) const ENTRIES: &[Entry] = &[
     s("bit_length(bit)", |_, x| Ok(Datum::Int4(bits(&x[0])?.len() as i32))),
     s("bitoctetlength", |_, x| Ok(Datum::Int4(bits(&x[0])?.bytes().len() as i32))),
     s("bit_bit_count", |_, x| Ok(Datum::Int8(bits(&x[0])?.bytes().iter().map(|b| i64::from(b.count_ones())).sum()))),
-    s("bitposition", |_, x| Ok(Datum::Int4(bits(&x[0])?.position(bits(&x[1])?) as i32))),
+    s("bitposition", |_, x| Ok(Datum::Int4(bits(&x[0])?.position(bits(&x[1])?)? as i32))),
     s("bitsubstr", |_, x| substring(bits(&x[0])?, i4(&x[1])?, Some(i4(&x[2])?))),
     s("bitsubstr_no_len", |_, x| substring(bits(&x[0])?, i4(&x[1])?, None)),
     s("bitoverlay", |_, x| overlay(bits(&x[0])?, bits(&x[1])?, i4(&x[2])?, i4(&x[3])?)),

@@ -119,6 +119,10 @@ pub trait Accumulator: Send {
     fn keeps(&self) -> Option<std::cmp::Ordering> {
         None
     }
+    /// Whether merging the partial states of consecutive rows, in their order, gives exactly the result of feeding the rows, and a state stays small.
+    fn is_associative(&self) -> bool {
+        false
+    }
     /// What it needs of the values that it is given.
     fn takes(&self) -> Takes {
         Takes::Values

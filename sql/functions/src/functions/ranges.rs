@@ -7,6 +7,7 @@ use super::args::{Entry, array, err, mismatch, oid, s, text};
 use super::compare::{six, three_way};
 use super::order::order;
 use super::strings::t;
+use crate::cancel;
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::range::Bound;
 use crate::types::{DataType, Datum, Multirange, Range};
@@ -75,12 +76,12 @@ fn infinite(d: &Datum, upper: bool) -> Result<Datum> {
 /// Whether every range of `b` lies in one of `a`.
 fn contains(a: &Datum, b: &Datum) -> Result<Datum> {
     let (a, b) = (ranges(a)?, ranges(b)?);
-    yes(b.iter().all(|inner| inner.is_empty() || a.iter().any(|outer| outer.contains(inner))))
+    yes(cancel::catch(|| cancel::checked(b).all(|inner| inner.is_empty() || a.iter().any(|outer| outer.contains(inner))))?)
 }
 
 fn overlaps(a: &Datum, b: &Datum) -> Result<Datum> {
     let (a, b) = (ranges(a)?, ranges(b)?);
-    yes(a.iter().any(|x| b.iter().any(|y| x.overlaps(y))))
+    yes(cancel::catch(|| cancel::checked(a).any(|x| b.iter().any(|y| x.overlaps(y))))?)
 }
 
 /// What only the ends of both decide; of something empty it is false.

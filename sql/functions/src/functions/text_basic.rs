@@ -86,22 +86,29 @@ fn pad(s: &str, width: i32, fill: &str, left: bool) -> Result<Datum> {
     if left { gather(padding.chain(s.chars())) } else { gather(s.chars().chain(padding)) }
 }
 
-fn trim<'a>(s: &'a str, set: &str, left: bool, right: bool) -> &'a str {
-    let drop = |c: char| set.contains(c);
-    let s = if left { s.trim_start_matches(drop) } else { s };
-    if right { s.trim_end_matches(drop) } else { s }
+fn trim<'a>(s: &'a str, set: &str, left: bool, right: bool) -> Result<&'a str> {
+    let drop = |c: char| {
+        cancel::check_or_unwind();
+        set.contains(c)
+    };
+    cancel::catch(|| {
+        let s = if left { s.trim_start_matches(drop) } else { s };
+        if right { s.trim_end_matches(drop) } else { s }
+    })
 }
 
 fn trim_bytes<'a>(mut b: &'a [u8], set: &[u8], left: bool, right: bool) -> &'a [u8] {
+    let mut is_trimmed = [false; 256];
+    set.iter().for_each(|byte| is_trimmed[usize::from(*byte)] = true);
     while left
         && let [first, rest @ ..] = b
-        && set.contains(first)
+        && is_trimmed[usize::from(*first)]
     {
         b = rest;
     }
     while right
         && let [rest @ .., last] = b
-        && set.contains(last)
+        && is_trimmed[usize::from(*last)]
     {
         b = rest;
     }
@@ -157,10 +164,8 @@ fn byte_overlay(b: &[u8], new: &[u8], start: i32, length: i32) -> Result<Datum> 
 
 pub(super) fn translate(s: &str, from: &str, to: &str) -> Result<Datum> {
     let to: Vec<char> = to.chars().collect();
-    gather(s.chars().filter_map(|c| match from.chars().position(|f| f == c) {
-        Some(i) => to.get(i).copied(),
-        None => Some(c),
-    }))
+    let translated = |c: char| from.chars().position(|f| f == c).map_or(Some(c), |i| to.get(i).copied());
+    cancel::catch(|| gather(cancel::checked(s.chars()).filter_map(translated)))?
 }
 
 fn repeat(s: &str, n: i32) -> Result<Datum> {
@@ -245,19 +250,19 @@ pub(super) const ENTRIES: &[Entry] = &[
     s("textpos", |_, x| Ok(Datum::Int4(position(text(&x[0])?, text(&x[1])?)))),
     s("byteapos", |_, x| {
         let (hay, needle) = (bytes(&x[0])?, bytes(&x[1])?);
-        let at = if needle.is_empty() { Some(0) } else { hay.windows(needle.len()).position(|w| w == needle) };
+        let at = memchr::memmem::find(hay, needle);
         Ok(Datum::Int4(at.map_or(0, |i| i as i32 + 1)))
     }),
     s("lpad", |_, x| pad(text(&x[0])?, i4(&x[1])?, text(&x[2])?, true)),
     s("rpad", |_, x| pad(text(&x[0])?, i4(&x[1])?, text(&x[2])?, false)),
     s("lpad(text,int4)", |_, x| pad(text(&x[0])?, i4(&x[1])?, " ", true)),
     s("rpad(text,int4)", |_, x| pad(text(&x[0])?, i4(&x[1])?, " ", false)),
-    s("btrim", |_, x| Ok(txt(trim(text(&x[0])?, text(&x[1])?, true, true)))),
-    s("btrim1", |_, x| Ok(txt(trim(text(&x[0])?, " ", true, true)))),
-    s("ltrim", |_, x| Ok(txt(trim(text(&x[0])?, text(&x[1])?, true, false)))),
-    s("ltrim1", |_, x| Ok(txt(trim(text(&x[0])?, " ", true, false)))),
-    s("rtrim", |_, x| Ok(txt(trim(text(&x[0])?, text(&x[1])?, false, true)))),
-    s("rtrim1", |_, x| Ok(txt(trim(text(&x[0])?, " ", false, true)))),
+    s("btrim", |_, x| Ok(txt(trim(text(&x[0])?, text(&x[1])?, true, true)?))),
+    s("btrim1", |_, x| Ok(txt(trim(text(&x[0])?, " ", true, true)?))),
+    s("ltrim", |_, x| Ok(txt(trim(text(&x[0])?, text(&x[1])?, true, false)?))),
+    s("ltrim1", |_, x| Ok(txt(trim(text(&x[0])?, " ", true, false)?))),
+    s("rtrim", |_, x| Ok(txt(trim(text(&x[0])?, text(&x[1])?, false, true)?))),
+    s("rtrim1", |_, x| Ok(txt(trim(text(&x[0])?, " ", false, true)?))),
     s("byteatrim", |_, x| Ok(Datum::Bytea(trim_bytes(bytes(&x[0])?, bytes(&x[1])?, true, true).into()))),
     s("bytealtrim", |_, x| Ok(Datum::Bytea(trim_bytes(bytes(&x[0])?, bytes(&x[1])?, true, false).into()))),
     s("byteartrim", |_, x| Ok(Datum::Bytea(trim_bytes(bytes(&x[0])?, bytes(&x[1])?, false, true).into()))),

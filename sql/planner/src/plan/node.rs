@@ -266,7 +266,8 @@ pub enum Extent {
     /// Of a look-up for one row only the first rows are wanted. That is no hint: whoever looks up leaves out the others.
     Best(Box<FirstRows>),
     /// The ranges are of the key columns behind the first, and are looked up under each value that it has. `filter` has all conditions.
-    Under,
+    /// The number is the estimate of those values.
+    Under(usize),
 }
 
 impl Extent {
@@ -349,8 +350,9 @@ pub struct IndexRange {
     pub upper: Option<(Expr, bool)>,
     /// Positions in `equal` that mean `IS NULL`.
     pub null_equal: Vec<usize>,
-    /// The last of `equal` is an array: one stretch per distinct non-NULL element (`IN`, `= ANY`).
-    pub any: bool,
+    /// From this position of `equal` on, the values and the bounds are arrays of one length: `IN`, `= ANY`, a chain of OR. The elements at each
+    /// position make a span, unless one is NULL.
+    pub lists_from: Option<usize>,
     /// Read only for what the ranges before it did not find: rows by their whole key that are in another region than this one, if they are there at all.
     pub elsewhere: bool,
 }
@@ -373,8 +375,18 @@ impl IndexRange {
     pub fn within(&self, first: &Expr) -> IndexRange {
         let mut within = self.clone();
         within.equal.insert(0, first.clone());
-        within.null_equal.iter_mut().for_each(|at| *at += 1);
+        within.null_equal.iter_mut().chain(&mut within.lists_from).for_each(|at| *at += 1);
         within
+    }
+
+    /// Whether it has lists of values.
+    pub fn has_lists(&self) -> bool {
+        self.lists_from.is_some()
+    }
+
+    /// Whether the value of the key column at this position is a list.
+    pub fn is_list(&self, position: usize) -> bool {
+        self.lists_from.is_some_and(|first| position >= first)
     }
 }
 
@@ -532,7 +544,7 @@ pub struct AggregateCall {
 /// One window function call.
 #[derive(Clone, Debug)]
 pub struct WindowCall {
-    /// A window function or an aggregate.
+    /// A window function, a built-in aggregate or that of a user.
     pub function: FunctionRef,
     /// Arguments over the input row.
     pub args: Vec<Expr>,
@@ -542,6 +554,17 @@ pub struct WindowCall {
     pub frame: Frame,
     /// Result type.
     pub ty: DataType,
+}
+
+impl WindowCall {
+    /// The call of a user's aggregate as an expression. Its arguments are the routine and a row of values.
+    pub(crate) fn as_routine_call(&self) -> Option<Expr> {
+        super::routine::is_routine(self.function.0).then(|| Expr::ExecutorCall {
+            function: self.function,
+            args: self.args.clone(),
+            ty: self.ty,
+        })
+    }
 }
 
 /// A window frame.

@@ -39,7 +39,7 @@ fn of_range<'p>(scan: &Scan, range: &'p IndexRange, column: u32) -> Option<KeyVa
     let index = scan.table.table()?.all_indexes().find(|index| index.id == scan.index && !index.has_folded_key())?;
     let at = index.stored_keys().iter().position(|key| key.column == column).filter(|at| !range.null_equal.contains(at))?;
     let expr = range.equal.get(at).filter(|expr| !walk::suspends(expr))?;
-    Some(KeyValue { expr, is_list: range.any && at + 1 == range.equal.len() })
+    Some(KeyValue { expr, is_list: range.is_list(at) })
 }
 
 fn of_condition<'p>(scan: &Scan, condition: &'p Expr, column: u32) -> Option<KeyValue<'p>> {

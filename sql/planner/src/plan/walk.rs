@@ -125,7 +125,7 @@ fn scan_exprs<'p>(scan: &'p Scan, visit: &mut dyn FnMut(&'p Expr)) {
             best.keys.iter().for_each(|key| visit(&key.expr));
             visit(&best.most);
         }
-        Extent::Whole | Extent::Firsts(_) | Extent::Under => {}
+        Extent::Whole | Extent::Firsts(_) | Extent::Under(_) => {}
     }
     if let Some(aggregate) = &scan.aggregate {
         aggregate.groups.iter().for_each(&mut *visit);

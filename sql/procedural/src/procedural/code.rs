@@ -32,7 +32,7 @@ pub struct Code {
 }
 
 /// What a block's own words, or the settings `plpgsql.…` of its session, say about all of it.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Options {
     /// `variable_conflict`: what a name means that is a column, too.
     pub conflict: Conflict,

@@ -9,9 +9,9 @@
 //!   transaction    counted       counted       until the transaction ends, or ROLLBACK TO a savepoint before it
 //! ```
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use imbl::OrdMap;
 use meridian_clock::Timestamp;
 use meridian_txn::api::{KvError, LockStrength, LockWait};
 use meridian_txn::{SessionLocks, Txn};
@@ -67,6 +67,18 @@ struct Held {
 
 const EXCLUSIVE: usize = 0;
 const SHARED: usize = 1;
+/// The most locks that one write takes.
+const BATCH_MAX: usize = 1024;
+
+fn strength_of(mode: usize) -> LockStrength {
+    if mode == EXCLUSIVE { LockStrength::Update } else { LockStrength::Share }
+}
+
+/// What a function's name has between `pg_` and its mode, and that mode.
+fn action_of(function: &str) -> Option<(&str, usize)> {
+    let rest = function.strip_prefix("pg_")?;
+    Some(rest.strip_suffix("_shared").map_or((rest, EXCLUSIVE), |rest| (rest, SHARED)))
+}
 
 impl Held {
     fn strength(&self) -> Option<LockStrength> {
@@ -82,7 +94,7 @@ impl Held {
 /// A state to go back to.
 #[derive(Clone, Default)]
 pub(crate) struct Mark {
-    held: BTreeMap<Name, Held>,
+    held: OrdMap<Name, Held>,
     transaction: usize,
 }
 
@@ -96,7 +108,7 @@ impl Mark {
 /// The advisory locks of a session.
 pub(crate) struct Advisory {
     locks: SessionLocks,
-    held: BTreeMap<Name, Held>,
+    held: OrdMap<Name, Held>,
     /// The transaction's, in the order they were taken.
     transaction: Vec<(Name, usize)>,
     /// RL4: the previous holders of its locks have committed below this.
@@ -106,7 +118,7 @@ pub(crate) struct Advisory {
 impl Advisory {
     /// None yet.
     pub fn new(locks: SessionLocks) -> Self {
-        Advisory { locks, held: BTreeMap::new(), transaction: vec![], acquired_at: Timestamp::ZERO }
+        Advisory { locks, held: OrdMap::new(), transaction: vec![], acquired_at: Timestamp::ZERO }
     }
 
     /// Whether the session holds any.
@@ -131,8 +143,7 @@ impl Advisory {
 
     /// Takes a lock. `false`: not without waiting.
     async fn acquire(&mut self, name: Name, mode: usize, transaction: bool, wait: LockWait) -> Result<bool> {
-        let strength = if mode == EXCLUSIVE { LockStrength::Update } else { LockStrength::Share };
-        let taken = self.locks.acquire(&name.bytes(), strength, wait).await.map_err(|e| match e {
+        let taken = self.locks.acquire(&name.bytes(), strength_of(mode), wait).await.map_err(|e| match e {
             KvError::Deadlock { ref detail, .. } => {
                 let detail = detail.clone();
                 SqlError::from(e).detail(detail).hint("See server log for query details.")
@@ -140,45 +151,80 @@ impl Advisory {
             other => SqlError::from(other),
         })?;
         if taken {
-            let held = self.held.entry(name).or_default();
-            if transaction {
-                held.transaction[mode] += 1;
-                self.transaction.push((name, mode));
-            } else {
-                held.session[mode] += 1;
-            }
+            self.count(name, mode, transaction);
         }
         Ok(taken)
     }
 
-    /// Makes the lock below no stronger than what is counted.
-    async fn settle(&mut self, name: Name) -> Result<()> {
-        let keep = self.held.get(&name).and_then(Held::strength);
-        if keep.is_none() {
-            self.held.remove(&name);
+    fn count(&mut self, name: Name, mode: usize, transaction: bool) {
+        let held = self.held.entry(name).or_default();
+        if transaction {
+            held.transaction[mode] += 1;
+            self.transaction.push((name, mode));
+        } else {
+            held.session[mode] += 1;
         }
-        Ok(self.locks.release(&name.bytes(), keep).await?)
     }
 
-    /// Gives one of the session's up; `false` if it has none.
-    async fn unlock(&mut self, name: Name, mode: usize) -> Result<bool> {
-        match self.held.get_mut(&name) {
-            Some(held) if held.session[mode] > 0 => held.session[mode] -= 1,
-            _ => return Ok(false),
+    /// Takes locks in order. Runs of free ones are taken together, so a wait begins with all earlier locks stored and no later one held.
+    async fn acquire_in_order(&mut self, mut names: &[Name], mode: usize, transaction: bool, wait: LockWait) -> Result<()> {
+        let mut size = BATCH_MAX;
+        while !names.is_empty() {
+            let (batch, later) = names.split_at(size.min(names.len()));
+            if let [name] = batch {
+                self.acquire(*name, mode, transaction, wait).await?;
+            } else {
+                let bytes: Vec<_> = batch.iter().map(|name| name.bytes()).collect();
+                match self.locks.acquire_if_free(bytes.iter().map(|name| &name[..]).collect(), strength_of(mode)).await {
+                    Ok(true) => batch.iter().for_each(|name| self.count(*name, mode, transaction)),
+                    Ok(false) | Err(KvError::LimitExceeded(_)) => {
+                        size = 1;
+                        continue;
+                    }
+                    Err(error) => return Err(error.into()),
+                }
+            }
+            (names, size) = (later, (2 * size).min(BATCH_MAX));
         }
-        self.settle(name).await.map(|()| true)
+        Ok(())
+    }
+
+    /// Makes the locks below no stronger than what is counted.
+    async fn settle(&mut self, names: Vec<Name>) -> Result<()> {
+        let holding = |name: Name| {
+            let keep = self.held.get(&name).and_then(Held::strength);
+            if keep.is_none() {
+                self.held.remove(&name);
+            }
+            (name.bytes().to_vec(), keep)
+        };
+        let holdings = names.into_iter().map(holding).collect();
+        Ok(self.locks.release_together(holdings).await?)
+    }
+
+    /// Gives up one of the session's for each name. The result for a name is `false` if the session has none.
+    async fn unlock(&mut self, names: Vec<Name>, mode: usize, warn: &mut Vec<SqlError>) -> Result<Vec<Datum>> {
+        let unlock = |name: &Name| {
+            let had = self.held.get_mut(name).filter(|held| held.session[mode] > 0).map(|held| held.session[mode] -= 1).is_some();
+            if !had {
+                let mode = if mode == EXCLUSIVE { "ExclusiveLock" } else { "ShareLock" };
+                warn.push(SqlError::new(SqlState::WARNING, format!("you don't own a lock of type {mode}")));
+            }
+            Datum::Bool(had)
+        };
+        let results = names.iter().map(unlock).collect();
+        self.settle(names).await.map(|()| results)
     }
 
     /// Gives all of the session's up.
     pub(crate) async fn unlock_all(&mut self) -> Result<()> {
         let names: Vec<Name> = self.held.keys().copied().collect();
-        for name in names {
-            if let Some(held) = self.held.get_mut(&name) {
+        for name in &names {
+            if let Some(held) = self.held.get_mut(name) {
                 held.session = [0; 2];
             }
-            self.settle(name).await?;
         }
-        Ok(())
+        self.settle(names).await
     }
 
     /// How many the transaction has taken: what [`Advisory::rollback_to`] goes back to.
@@ -188,14 +234,17 @@ impl Advisory {
 
     /// Gives up what the transaction took after it had `kept`; 0: all. A lock that cannot be given up now stays the session's until its end.
     pub async fn rollback_to(&mut self, kept: usize) {
-        while self.transaction.len() > kept {
-            let Some((name, mode)) = self.transaction.pop() else { return };
-            if let Some(held) = self.held.get_mut(&name) {
-                held.transaction[mode] = held.transaction[mode].saturating_sub(1);
+        let taken = self.transaction.split_off(kept.min(self.transaction.len()));
+        if taken.is_empty() {
+            return;
+        }
+        for (name, mode) in &taken {
+            if let Some(held) = self.held.get_mut(name) {
+                held.transaction[*mode] = held.transaction[*mode].saturating_sub(1);
             }
-            if let Err(error) = self.settle(name).await {
-                tracing::warn!(%error, "an advisory lock was not released with its transaction; it goes with the session");
-            }
+        }
+        if let Err(error) = self.settle(taken.into_iter().map(|(name, _)| name).collect()).await {
+            tracing::warn!(%error, "an advisory lock was not released with its transaction; it goes with the session");
         }
     }
 
@@ -206,60 +255,49 @@ impl Advisory {
 
     /// Whether every lock of `mark` is still held. Another session may have had one that was released since.
     pub(super) fn still_holds(&self, mark: &Mark) -> bool {
-        mark.held.iter().all(|(name, before)| self.held.get(name).and_then(|held| held.strength()) >= before.strength())
+        self.held.ptr_eq(&mark.held)
+            || mark.held.iter().all(|(name, before)| self.held.get(name).and_then(|held| held.strength()) >= before.strength())
     }
 
     /// Takes back what a statement did that runs again. The caller has checked [`Advisory::still_holds`].
     pub async fn take_back(&mut self, mark: &Mark) -> Result<()> {
-        if self.held == mark.held && self.transaction.len() == mark.transaction {
+        if (self.held.ptr_eq(&mark.held) || self.held == mark.held) && self.transaction.len() == mark.transaction {
             return Ok(());
         }
         self.transaction.truncate(mark.transaction);
-        let mut names: Vec<Name> = self.held.keys().chain(mark.held.keys()).copied().collect();
-        names.sort();
-        names.dedup();
-        for name in names {
-            let before = mark.held.get(&name).copied().unwrap_or_default();
-            self.held.insert(name, before);
-            self.settle(name).await?;
-        }
-        Ok(())
+        let names = self.held.keys().copied().collect();
+        self.held = mark.held.clone();
+        self.settle(names).await
     }
 
-    /// One of the `pg_…advisory…` functions; `None`: another function. `warn` takes the warning of an unlock without lock.
+    /// Calls one of the `pg_…advisory…` functions with each list of arguments; `None`: another function. `warn` takes the warning of an unlock without lock.
     pub async fn call(
         &mut self,
         function: &str,
         database: Oid,
-        args: &[Datum],
+        calls: &[Vec<Datum>],
         limit: Option<Duration>,
         warn: &mut Vec<SqlError>,
-    ) -> Result<Option<Datum>> {
-        let Some(rest) = function.strip_prefix("pg_") else { return Ok(None) };
-        if rest == "advisory_unlock_all" {
-            return self.unlock_all().await.map(|()| Some(Datum::Void));
+    ) -> Result<Option<Vec<Datum>>> {
+        let Some((action, mode)) = action_of(function) else { return Ok(None) };
+        let voids = || vec![Datum::Void; calls.len()];
+        if action == "advisory_unlock_all" {
+            return self.unlock_all().await.map(|()| Some(voids()));
         }
-        let (rest, mode) = match rest.strip_suffix("_shared") {
-            Some(rest) => (rest, SHARED),
-            None => (rest, EXCLUSIVE),
-        };
-        let Some(name) = Name::of(database, args) else { return Ok(None) };
-        Ok(Some(match rest {
+        let Some(names) = calls.iter().map(|args| Name::of(database, args)).collect::<Option<Vec<Name>>>() else { return Ok(None) };
+        Ok(Some(match action {
             "advisory_lock" | "advisory_xact_lock" => {
-                self.acquire(name, mode, rest == "advisory_xact_lock", LockWait::Block(limit)).await?;
-                Datum::Void
+                self.acquire_in_order(&names, mode, action == "advisory_xact_lock", LockWait::Block(limit)).await?;
+                voids()
             }
             "try_advisory_lock" | "try_advisory_xact_lock" => {
-                Datum::Bool(self.acquire(name, mode, rest == "try_advisory_xact_lock", LockWait::NoWait).await?)
-            }
-            "advisory_unlock" => {
-                let had = self.unlock(name, mode).await?;
-                if !had {
-                    let mode = if mode == EXCLUSIVE { "ExclusiveLock" } else { "ShareLock" };
-                    warn.push(SqlError::new(SqlState::WARNING, format!("you don't own a lock of type {mode}")));
+                let mut results = Vec::new();
+                for name in names {
+                    results.push(Datum::Bool(self.acquire(name, mode, action == "try_advisory_xact_lock", LockWait::NoWait).await?));
                 }
-                Datum::Bool(had)
+                results
             }
+            "advisory_unlock" => self.unlock(names, mode, warn).await?,
             _ => return Ok(None),
         }))
     }

@@ -11,9 +11,9 @@ use std::sync::Arc;
 
 use meridian_clock::{Rng, Timestamp};
 
-use super::cursor_marks::PortalMark;
 use super::environment::Environment;
 use super::extended::Statement;
+use super::portals::PortalMarks;
 use super::settings::Settings;
 use super::transaction::OpenTransaction;
 use super::{Session, advisory};
@@ -43,7 +43,7 @@ pub(super) struct TransactionState {
 pub(super) struct Checkpoint {
     transaction: TransactionState,
     statements: Arc<BTreeMap<String, Arc<Statement>>>,
-    portals: Vec<PortalMark>,
+    portals: PortalMarks,
     advisory: advisory::Mark,
     /// How often the transaction had consumed changes of a replication slot.
     slot_moves: usize,
@@ -149,7 +149,7 @@ impl Session {
         Checkpoint {
             transaction,
             statements: statements.clone(),
-            portals: portals.iter().map(|(name, portal)| PortalMark::of(name, portal)).collect(),
+            portals: portals.marks().clone(),
             advisory: functions.checkpoint(),
             slot_moves: functions.slot_moves.mark(),
             sent_messages: functions.sent_messages.current,
@@ -161,7 +161,8 @@ impl Session {
 
     /// Whether [`Session::restore`] is possible. It is not if a cursor has moved that cannot go back, or an advisory lock was released.
     pub(super) fn can_restore(&self, checkpoint: &Checkpoint) -> bool {
-        self.env.functions.advisory.still_holds(&checkpoint.advisory) && checkpoint.portals.iter().all(|mark| self.can_restore_portal(mark))
+        self.env.functions.advisory.still_holds(&checkpoint.advisory)
+            && checkpoint.portals.iter().all(|(name, mark)| self.can_restore_portal(name, mark))
     }
 
     /// Whether a sequence has given a number since the checkpoint. A retry gets other numbers.

@@ -184,8 +184,17 @@ impl Session {
         declared: &[Option<DataType>],
         cursor: &str,
     ) -> Result<Planned> {
-        // The plan for no row tells which tables the statement changes.
         let role = Some(self.env.role);
+        // Nearly always the cursor reads one table, which is the one that the statement changes. Errors are left to the general way.
+        if let Some(table) = self.only_table_of(cursor, catalog)
+            && let Ok(Some((placed, unlocked))) = self.at_current_row(parsed, cursor, vec![table.clone()])
+            && let Ok(mut planned) = self.plan_anew(catalog, &placed, declared, role, &[]).await
+            && matches!(&changed_tables(&planned.prepared.plan)[..], [changed] if changed.id == table.id)
+        {
+            (planned.unlocked_row, planned.prepared.cacheable) = (unlocked.map(Box::new), false);
+            return Ok(planned);
+        }
+        // The plan for no row tells which tables the statement changes.
         let mut planned = self.plan_anew(catalog, &with_key(parsed, cursor, 0, &[]), declared, role, &[]).await?;
         if let Some((placed, unlocked)) = self.at_current_row(parsed, cursor, changed_tables(&planned.prepared.plan))? {
             planned = self.plan_anew(catalog, &placed, declared, role, &[]).await?;
@@ -193,6 +202,12 @@ impl Session {
         }
         planned.prepared.cacheable = false;
         Ok(planned)
+    }
+
+    /// The table of a cursor that reads only one, unless that has parents or heirs.
+    fn only_table_of(&self, cursor: &str, catalog: &CatalogSnapshot) -> Option<Arc<RelationDescriptor>> {
+        let [only] = &self.portals.get(cursor)?.cursor.as_ref()?.key.tables[..] else { return None };
+        catalog.relations.get(&only.id).filter(|relation| relation.parents.is_empty() && relation.heirs.is_empty()).cloned()
     }
 
     /// The statement with the present key of the cursor's row, and that row if it must be locked first. `None`: the row is in none of the `targets`.

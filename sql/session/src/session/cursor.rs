@@ -80,7 +80,7 @@ pub(crate) struct CursorState {
     pending: Vec<Datum>,
     exhausted: bool,
     /// Its row of `pg_cursors`.
-    listed: Cursor,
+    pub(super) listed: Cursor,
 }
 
 /// Where a cursor stood.
@@ -160,6 +160,7 @@ impl Session {
         if self.portals.contains_key(&declare.name) {
             return Err(SqlError::new(SqlState::DUPLICATE_CURSOR, format!("cursor \"{}\" already exists", declare.name)));
         }
+        self.check_portal_limit()?;
         if !plannable(&declare.query) {
             return Err(SqlError::new(SqlState::INVALID_CURSOR_DEFINITION, "a cursor needs a query"));
         }
@@ -277,10 +278,10 @@ impl Session {
     }
 
     /// Tells `pg_cursors` what cursors there are.
-    pub(super) fn list_cursors(&self) {
+    pub(super) fn list_cursors(&mut self) {
+        let listed = self.portals.listed().clone();
         if let Some(entry) = self.db.sessions.lock().get_mut(&self.pid) {
-            let cursors = self.portals.iter().filter_map(|(name, portal)| portal.cursor.as_ref().map(|c| (name.clone(), c.listed.clone())));
-            entry.cursors = cursors.collect();
+            entry.cursors = listed;
         }
     }
 

@@ -5,23 +5,23 @@ use std::sync::Arc;
 use super::Session;
 use super::cursor::CursorPosition;
 use super::extended::Portal;
+use super::portals::PortalMarks;
 use crate::plan::logical::has_effects;
 use crate::plan::walk;
 
 /// One portal at a checkpoint.
 pub(super) struct PortalMark {
-    name: String,
     /// [`Portal::identity`]
     identity: Arc<()>,
     cursor: Option<CursorPosition>,
 }
 
 impl PortalMark {
-    pub fn of(name: &str, portal: &Portal) -> Self {
-        PortalMark { name: name.to_owned(), identity: portal.identity.clone(), cursor: portal.cursor.as_ref().map(|cursor| cursor.mark()) }
+    pub fn of(portal: &Portal) -> Self {
+        PortalMark { identity: portal.identity.clone(), cursor: portal.cursor.as_ref().map(|cursor| cursor.mark()) }
     }
 
-    fn is_of(&self, portal: &Portal) -> bool {
+    pub fn is_of(&self, portal: &Portal) -> bool {
         Arc::ptr_eq(&self.identity, &portal.identity)
     }
 }
@@ -41,13 +41,18 @@ impl Session {
     /// Closes a portal for a statement, and keeps it while a checkpoint has it. `false`: there is none of this name.
     pub(super) fn close_in_statement(&mut self, name: &str) -> bool {
         let Some(portal) = self.portals.remove(name) else { return false };
-        self.closed_portals.push(portal);
-        self.closed_portals.retain(|portal| Arc::strong_count(&portal.identity) > 1);
+        // The update drops the present mark, so only those of checkpoints count below.
+        self.portals.marks();
+        self.closed_portals.extend(Some(portal).filter(|portal| Arc::strong_count(&portal.identity) > 1));
+        if self.closed_portals.len() == self.closed_portals.capacity() {
+            self.closed_portals.retain(|portal| Arc::strong_count(&portal.identity) > 1);
+            self.closed_portals.reserve(self.closed_portals.len());
+        }
         true
     }
 
-    pub(super) fn can_restore_portal(&self, mark: &PortalMark) -> bool {
-        let found = self.portals.get(&mark.name).into_iter().chain(&self.closed_portals).find(|portal| mark.is_of(portal));
+    pub(super) fn can_restore_portal(&self, name: &str, mark: &PortalMark) -> bool {
+        let found = self.portals.get(name).into_iter().chain(&self.closed_portals).find(|portal| mark.is_of(portal));
         found.is_some_and(|portal| match (&portal.cursor, &mark.cursor) {
             (Some(cursor), Some(position)) => cursor.can_return_to(position, || has_side_effects(portal)),
             _ => true,
@@ -55,15 +60,15 @@ impl Session {
     }
 
     /// Makes the marked portals the only ones, each where it stood.
-    pub(super) fn restore_portals(&mut self, marks: &[PortalMark]) {
+    pub(super) fn restore_portals(&mut self, marks: &PortalMarks) {
         let mut open = std::mem::take(&mut self.portals);
-        for mark in marks {
+        for (name, mark) in marks {
             let closed = self.closed_portals.iter().position(|portal| mark.is_of(portal)).map(|at| self.closed_portals.swap_remove(at));
-            let Some(mut portal) = closed.or_else(|| open.remove(&mark.name)) else { continue };
+            let Some(mut portal) = closed.or_else(|| open.remove(name)) else { continue };
             if let (Some(cursor), Some(position)) = (&mut portal.cursor, &mark.cursor) {
                 cursor.return_to(position);
             }
-            self.portals.insert(mark.name.clone(), portal);
+            self.portals.insert(name.clone(), portal);
         }
         self.list_cursors();
     }

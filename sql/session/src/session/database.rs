@@ -27,7 +27,7 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::exec::program::SqlPrograms;
 use crate::exec::spill::SpillArea;
 use crate::system_catalog::SystemCatalog;
-use crate::system_catalog::extras::{Cursor, PreparedStatement, Tls};
+use crate::system_catalog::extras::{PreparedStatement, Tls};
 use crate::system_catalog::login_rules::LoginRuleSource;
 
 /// Counters of one gateway's SQL layer.
@@ -142,7 +142,7 @@ pub struct SessionEntry {
     /// Its named prepared statements.
     pub(crate) prepared: BTreeMap<String, PreparedStatement>,
     /// Its cursors.
-    pub(crate) cursors: BTreeMap<String, Cursor>,
+    pub(crate) cursors: super::portals::ListedCursors,
     /// Cancels the present statement.
     pub(crate) cancel: CancelToken,
 }
@@ -168,6 +168,7 @@ pub struct Database {
     pub catalog: CatalogStore,
     pub(super) system: Arc<SystemCatalog>,
     pub(super) plans: PlanCache,
+    pub(super) routines: super::routine::Pool,
     pub(super) entropy: Entropy,
     /// How often [`Database::new_generator`] was called.
     generators: AtomicU64,
@@ -208,7 +209,7 @@ pub struct Database {
 }
 
 meridian_clock::impl_auto_traits!(Send, Sync for Database {
-    kv, catalog, system, plans, entropy, generators, service_levels, changes, spill, memory, counters, sessions, roster, door, witness,
+    kv, catalog, system, plans, routines, entropy, generators, service_levels, changes, spill, memory, counters, sessions, roster, door, witness,
     admission, role_queues, copy_dir, jobs, started, pauses, forwarded_calls, fragment_rows, proxy_calls, connector,
     replication_gauges, change_log_round, backups,
 });
@@ -230,6 +231,7 @@ impl Database {
             catalog: CatalogStore::new(kv.clone()),
             started: super::environment::kv_micros(&kv),
             memory: kv.memory(),
+            routines: super::routine::Pool::new(kv.memory().limit()),
             kv,
             system: Arc::new(SystemCatalog::new(Arc::new(extras))),
             plans: PlanCache::default(),
@@ -343,6 +345,11 @@ impl Database {
     /// Plans in the cache now.
     pub fn cached_plans(&self) -> usize {
         self.plans.entries()
+    }
+
+    /// The estimated memory of the compiled routines that the node and its sessions keep.
+    pub fn compiled_routine_bytes(&self) -> usize {
+        self.routines.bytes()
     }
 
     /// Sessions now.

@@ -124,6 +124,14 @@ fn same_columns(a: Option<&[Field]>, b: Option<&[Field]>) -> bool {
 }
 
 impl Session {
+    /// `53400` if the session may open no further portal or cursor.
+    pub(super) fn check_portal_limit(&self) -> Result<()> {
+        if self.portals.len() >= MAX_NAMED {
+            return Err(SqlError::new(SqlState::CONFIGURATION_LIMIT_EXCEEDED, format!("more than {MAX_NAMED} portals")));
+        }
+        Ok(())
+    }
+
     pub(super) async fn on_parse(&mut self, name: &str, sql: &str, types: &[u32]) -> Result<()> {
         let seen = self.env.types.clone();
         let outcome = own::within(&seen, pin!(self.parse_message(name, sql, types))).await;
@@ -378,9 +386,7 @@ impl Session {
         if !portal.is_empty() && self.portals.contains_key(portal) {
             return Err(SqlError::new(SqlState::DUPLICATE_CURSOR, format!("cursor \"{portal}\" already exists")));
         }
-        if self.portals.len() >= MAX_NAMED {
-            return Err(SqlError::new(SqlState::CONFIGURATION_LIMIT_EXCEEDED, format!("more than {MAX_NAMED} portals")));
-        }
+        self.check_portal_limit()?;
         let mut bound = Portal {
             parsed: Some(statement.clone()),
             planned: None,

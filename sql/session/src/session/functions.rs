@@ -341,6 +341,26 @@ impl ExecutorFunctions for SessionFunctions {
         Box::pin(read_changes(consumer, (self.role, self.pid), args, moves, emit)).await
     }
 
+    async fn call_advisory(&mut self, function: &'static FunctionDef, calls: &[Vec<Datum>]) -> Result<Vec<Datum>> {
+        let name = function.name;
+        if let Some(call) = &self.proxy {
+            call.check_function(name)?;
+        }
+        let may_wait = !name.contains("unlock") && !name.contains("try");
+        let _timer = may_wait.then(|| self.statistics.time_lock());
+        // Migration tools wait for such a lock, and then look at what the previous holder has created.
+        if let Some(lent) = self.lent.as_mut().filter(|_| !name.contains("unlock")) {
+            lent.scanned = None;
+        }
+        let Self { advisory, database, lock_timeout, warnings, .. } = self;
+        let results = advisory.call(name, *database, calls, *lock_timeout, warnings).await;
+        // A wait may fail after earlier locks were taken.
+        if !name.contains("unlock") && !matches!(&results, Ok(Some(results)) if matches!(results[..], [Datum::Bool(false)])) {
+            self.advisory.acquired_at = self.advisory.acquired_at.max(self.db.kv.now());
+        }
+        results?.ok_or_else(|| SqlError::unsupported(format!("function {name}")))
+    }
+
     async fn call(&mut self, function: &'static FunctionDef, args: &[Datum]) -> Result<Datum> {
         if let Some(call) = &self.proxy {
             call.check_function(function.name)?;
@@ -402,18 +422,7 @@ impl ExecutorFunctions for SessionFunctions {
                 self.cancel.run(self.statistics.call(name, args)).await?.ok_or_else(|| SqlError::unsupported(format!("function {name}")))
             }
             (name, args) if name.contains("advisory") => {
-                let may_wait = !name.contains("unlock") && !name.contains("try");
-                let _timer = may_wait.then(|| self.statistics.time_lock());
-                // Migration tools wait for such a lock, and then look at what the previous holder has created.
-                if let Some(lent) = self.lent.as_mut().filter(|_| !name.contains("unlock")) {
-                    lent.scanned = None;
-                }
-                let Self { advisory, database, lock_timeout, warnings, .. } = self;
-                let done = advisory.call(name, *database, args, *lock_timeout, warnings).await?;
-                if !name.contains("unlock") && !matches!(done, Some(Datum::Bool(false))) {
-                    self.advisory.acquired_at = self.advisory.acquired_at.max(self.db.kv.now());
-                }
-                done.ok_or_else(|| SqlError::unsupported(format!("function {name}")))
+                Ok(self.call_advisory(function, &[args.to_vec()]).await?.pop().unwrap_or(Datum::Null))
             }
             (name, _) => Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, format!("function {name} is not supported"))),
         }

@@ -52,7 +52,7 @@ fn index_of(scan: &Scan) -> Option<(&TableDescriptor, &IndexDescriptor)> {
 
 fn finds_one(scan: &Scan) -> bool {
     let (Some((table, index)), [range]) = (index_of(scan), &scan.ranges[..]) else { return false };
-    let whole = range.equal.len() == index.stored_keys().len() && !range.any && range.null_equal.is_empty();
+    let whole = range.equal.len() == index.stored_keys().len() && !range.has_lists() && range.null_equal.is_empty();
     whole && (index.unique || index.id == table.primary.id)
 }
 
@@ -67,7 +67,8 @@ fn ways(plan: &Plan) -> Vec<Way> {
     let mut all = vec![];
     walk::any_node(plan, &mut |node| {
         let scan = scan_of(node).map(|scan| {
-            let known = scan.ranges.iter().map(|range| (range.equal.len(), range.lower.is_some(), range.upper.is_some(), range.any));
+            let known =
+                scan.ranges.iter().map(|range| (range.equal.len(), range.lower.is_some(), range.upper.is_some(), range.has_lists()));
             (scan.table.id, scan.index, scan.reverse, scan.filter.is_some(), known.collect())
         });
         all.push(Way { node: discriminant(&node.node), scan });
@@ -91,7 +92,7 @@ fn wants_values(node: &Plan, scan: &Scan) -> bool {
     let pattern =
         |e: &Expr| matches!(e, Expr::Call { function, args, .. } if function.0.name.contains("like") && args.iter().any(has_parameter));
     let list = |e: &Expr| matches!(e, Expr::AnyAll { array, .. } if has_parameter(array));
-    let mut unseen = scan.search.is_some() || scan.ranges.iter().any(|range| range.any && range.equal.iter().any(has_parameter));
+    let mut unseen = scan.search.is_some() || scan.ranges.iter().any(|range| range.has_lists() && range.equal.iter().any(has_parameter));
     walk::for_each_expr(node, &mut |expr| unseen = unseen || walk::any(expr, &mut |e| pattern(e) || list(e)));
     unseen || compared(scan, index).into_iter().any(|column| is_in_predicate(table, column))
 }

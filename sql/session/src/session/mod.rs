@@ -38,6 +38,8 @@
 //!   role_limits    limits by role on concurrent statements and their rate
 //!   telemetry span_text sql_comment   latency histograms and trace spans
 //!   advisory       advisory locks
+//!   memory_admission  what a statement reserves before it runs
+//!   portals        open portals and cursors, by name
 //!   notifications  LISTEN, UNLISTEN and NOTIFY
 //!   logical_replication   change streams and subscriptions
 //!   upkeep         a node's background tasks, and the handlers of jobs; job_control: the view and the functions for jobs
@@ -96,12 +98,14 @@ mod lock_table;
 mod locking;
 pub mod logical_replication;
 pub mod login;
+mod memory_admission;
 mod notifications;
 mod past;
 pub mod peers;
 mod plan_cache;
 mod plan_snapshot;
 mod portal_snapshot;
+mod portals;
 mod prepared_literals;
 mod range_names;
 pub mod redact;
@@ -165,6 +169,8 @@ async fn enter_for_bytes(bytes: usize, cancel: &CancelToken) {
     }
 }
 
+/// `pg_stat_activity` keeps so much of the last statement of an idle session.
+const IDLE_QUERY_BYTES: usize = 64 << 10;
 /// A session that ends tries for so long to say that its temporary tables can go.
 const TEMPORARY_DROP_MAX: Duration = Duration::from_secs(5);
 
@@ -184,7 +190,7 @@ pub struct Session {
     local_settings: BTreeMap<String, String>,
     /// Shared with checkpoints.
     statements: Arc<BTreeMap<String, Arc<Statement>>>,
-    portals: BTreeMap<String, Portal>,
+    portals: portals::Portals,
     /// Portals that the running statement has closed, and that a retry opens again.
     closed_portals: Vec<Portal>,
     /// Texts of BEGIN, COMMIT and ROLLBACK that the client has sent, parsed.
@@ -304,7 +310,7 @@ impl Session {
             settings_at_begin: None,
             local_settings: BTreeMap::new(),
             statements: Arc::default(),
-            portals: BTreeMap::new(),
+            portals: Default::default(),
             closed_portals: Vec::new(),
             cancel,
             in_pipeline: false,
@@ -333,7 +339,7 @@ impl Session {
             started: self.env.now_micros(&self.db),
             statement_started: 0,
             prepared: BTreeMap::new(),
-            cursors: BTreeMap::new(),
+            cursors: Default::default(),
             cancel: self.cancel.clone(),
         };
         self.db.sessions.lock().insert(self.pid, entry);
@@ -456,6 +462,7 @@ impl Session {
     /// A statement has ended.
     fn end_activity(&mut self, failed: Option<&SqlError>, now: Instant) {
         self.closed_portals.clear();
+        self.env.routines.trim(&self.db.routines);
         heavy::leave();
         if let Some(error) = failed.filter(|_| !self.is_monitoring) {
             self.db.counters.shown_to_client(error);
@@ -469,6 +476,9 @@ impl Session {
         if let Some(entry) = self.db.sessions.lock().get_mut(&self.pid) {
             (entry.active, entry.transaction_started, entry.failed) = (false, transaction, self.status() == TransactionStatus::Failed);
             entry.changed = now;
+            if entry.query.len() > IDLE_QUERY_BYTES {
+                entry.query = Arc::from(&entry.query[..entry.query.floor_char_boundary(IDLE_QUERY_BYTES)]);
+            }
             entry.is_tracked = self.env.functions.statistics.reporting.tracks_activity;
         }
     }

@@ -27,6 +27,7 @@ use super::api::{NotificationResponse, ResultSink};
 use crate::catalog::descriptor::Oid;
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::{MAX_IDENTIFIER, NotificationStatement};
+use crate::system_catalog::channels::Channels;
 
 /// The longest payload in bytes, as in PostgreSQL.
 const PAYLOAD_BYTES_MAX: usize = 7999;
@@ -57,8 +58,8 @@ pub(super) struct Notifications {
     database: Oid,
     /// Made by the first LISTEN that reaches its commit.
     listener: Option<Listener>,
-    /// As of the last commit, in the order of `pg_listening_channels()`, which shares the list.
-    pub channels: Arc<Mutex<Vec<String>>>,
+    /// As of the last commit. `pg_listening_channels()` shares them.
+    pub channels: Arc<Mutex<Channels>>,
     /// Channels of the listener that may not be in that list when the transaction ends.
     unsettled: Vec<String>,
     actions: Vec<Action>,
@@ -152,35 +153,30 @@ impl Notifications {
         self.listener.is_some() && self.has_actions()
     }
 
-    /// The session's channels after the actions; `None` if no action is about them.
-    fn channels_after_commit(&self) -> Option<Vec<String>> {
-        if self.actions.len() == self.distinct.len() {
-            return None;
-        }
-        let mut channels = self.channels.lock().clone();
+    /// The channels that the actions add.
+    fn new_channels(&self) -> BTreeSet<String> {
+        let (mut added, channels) = (BTreeSet::new(), self.channels.lock());
         for action in &self.actions {
             match action {
-                Action::Listen(name) if !channels.contains(name) => channels.push(name.clone()),
-                Action::Unlisten(Some(name)) => channels.retain(|channel| channel != name),
-                Action::Unlisten(None) => channels.clear(),
+                Action::Listen(name) if !channels.contains(name) => _ = added.insert(name.clone()),
+                Action::Unlisten(Some(name)) => _ = added.remove(name),
+                Action::Unlisten(None) => added.clear(),
                 Action::Listen(_) | Action::Notify(_) => {}
             }
         }
-        Some(channels)
+        added
     }
 
     /// The last step before the commit of `txn`.
     pub(crate) async fn prepare_commit(&mut self, txn: &mut Txn, wait: LockWait) -> Result<Option<Publication>, KvError> {
-        if let Some(after) = self.channels_after_commit() {
-            for name in without(&after, &self.channels) {
-                let key = self.key(&name);
-                self.unsettled.push(name);
-                let listener = match &mut self.listener {
-                    Some(listener) => listener,
-                    none => none.insert(self.kv.listener(self.session)?),
-                };
-                listener.listen(&key, wait).await?;
-            }
+        for name in self.new_channels() {
+            let key = self.key(&name);
+            self.unsettled.push(name);
+            let listener = match &mut self.listener {
+                Some(listener) => listener,
+                none => none.insert(self.kv.listener(self.session)?),
+            };
+            listener.listen(&key, wait).await?;
         }
         if self.distinct.is_empty() {
             return Ok(None);
@@ -199,8 +195,14 @@ impl Notifications {
         if let Some(publication) = publication {
             publication.finish(outcome).await;
         }
-        if let Some(after) = self.channels_after_commit().filter(|_| outcome.is_ok()) {
-            self.unsettled.extend(std::mem::replace(&mut *self.channels.lock(), after));
+        let mut channels = self.channels.lock();
+        for action in self.actions.iter().filter(|_| outcome.is_ok()) {
+            match action {
+                Action::Listen(name) => channels.add(name.clone()),
+                Action::Unlisten(Some(name)) => self.unsettled.extend(channels.remove(name)),
+                Action::Unlisten(None) => self.unsettled.extend(std::mem::take(&mut *channels).in_order()),
+                Action::Notify(_) => {}
+            }
         }
     }
 
@@ -212,7 +214,8 @@ impl Notifications {
         if self.unsettled.is_empty() {
             return;
         }
-        for name in without(&std::mem::take(&mut self.unsettled), &self.channels) {
+        let channels = self.channels.lock();
+        for name in std::mem::take(&mut self.unsettled).into_iter().filter(|name| !channels.contains(name)) {
             let key = self.key(&name);
             self.listener.iter_mut().for_each(|listener| listener.unlisten(&key));
         }
@@ -242,13 +245,6 @@ impl Notifications {
             }
         }
     }
-}
-
-/// The names that are not among `others`.
-fn without(names: &[String], others: &Mutex<Vec<String>>) -> Vec<String> {
-    let others = others.lock();
-    let others: BTreeSet<&String> = others.iter().collect();
-    names.iter().filter(|name| !others.contains(name)).cloned().collect()
 }
 
 fn terminated(loss: NotificationLoss) -> SqlError {

@@ -84,6 +84,7 @@ pub(crate) struct Planned {
     pub(super) identity: PlanIdentity,
     /// What the executor has derived from it, at its first run.
     compiled: OnceLock<Arc<CompiledPlan>>,
+    buffered_bytes: OnceLock<Option<usize>>,
     /// What was looked at in the catalog.
     basis: Basis,
     /// The last catalog that was found to be no different there.
@@ -117,6 +118,7 @@ impl Planned {
             unlocked_row: None,
             identity: PlanIdentity::default(),
             compiled: OnceLock::new(),
+            buffered_bytes: OnceLock::new(),
             basis: catalog.basis(uses),
             fits: AtomicU64::new(catalog.version),
         }
@@ -124,6 +126,11 @@ impl Planned {
 
     pub(super) fn compiled(&self) -> &Arc<CompiledPlan> {
         self.compiled.get_or_init(|| Arc::new(CompiledPlan::new(&self.prepared.plan)))
+    }
+
+    /// The estimated memory of its operators. `None` if none of them buffers rows.
+    pub(super) fn buffered_bytes(&self) -> Option<usize> {
+        *self.buffered_bytes.get_or_init(|| super::memory_admission::buffered_bytes(&self.prepared.plan))
     }
 
     /// Whether the same plan would come of planning with `catalog`.

@@ -74,7 +74,11 @@ impl Session {
             }
             _ => false,
         };
-        is_curable && !self.is_changing_node() && self.can_restore(&point.checkpoint)
+        is_curable && self.can_return_to(point)
+    }
+
+    pub(super) fn can_return_to(&self, point: &RetryPoint) -> bool {
+        !self.is_changing_node() && self.can_restore(&point.checkpoint)
     }
 
     /// Whether a statement may have failed only because it guessed rows, which its commit would have validated.

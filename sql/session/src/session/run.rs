@@ -9,7 +9,6 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use meridian_clock::heavy;
-use meridian_clock::memory::Level;
 use meridian_storage::Key;
 use meridian_txn::api::{Isolation, KvError, ObjectLock, RetryCause, SnapshotHold, View};
 
@@ -30,7 +29,6 @@ use crate::exec::monitor::WaitEvent;
 use crate::exec::relational::lock_rows::Pace;
 use crate::exec::{self, ExecContext, ExecState, Execution, MemoryBudget, RowBatch, SpillArea};
 use crate::front::Parsed;
-use crate::plan::node::{Node, Plan};
 use crate::plan::weight::is_light;
 use crate::plan::{self, Command, PlanContext, Prepared};
 use crate::types::{DataType, Datum, Io, own};
@@ -207,19 +205,12 @@ impl Session {
             }
             return Err(error);
         }
-        // Only the first statement of a transaction queues: a later one may hold the locks or the memory that others wait for.
-        if self.db.memory.exceeds(Level::Queue)
-            && (!planned.light || buffers_rows(&planned.prepared.plan))
-            && self.transaction().is_unused()
-        {
-            let _waiting = self.env.functions.statistics.monitor().waits_for(WaitEvent::MemoryQueue);
-            Box::pin(self.cancel.run(self.db.memory.wait_for_room())).await?;
-        }
+        let mut admitted = if self.needs_admission(planned) { Some(Box::pin(self.admit(planned, 0)).await?) } else { None };
         if commit == Commit::WithStatement && self.transaction().staleness.is_some() && Box::pin(self.freshen_for(planned)).await? {
             snapshot = None;
         }
         sink.mark();
-        let (mut tries, mut first_failure) = (0, None);
+        let (mut tries, mut first_failure, mut memory_failures) = (0, None, 0);
         loop {
             if planned.parameters.contains(&DataType::REGCLASS) {
                 Box::pin(self.lock_sequence_parameters(planned, &params)).await?;
@@ -292,13 +283,22 @@ impl Session {
             tries += 1;
             // After a failed commit only a restart is possible.
             let is_possible = |point: &&RetryPoint| tries <= MAX_STATEMENT_RETRIES && (point.restarts() || !is_committing);
-            let Some(back) = point.as_ref().filter(is_possible).filter(|point| self.may_retry(point, &error, tries) && sink.rewind())
-            else {
+            let back = point.as_ref().filter(is_possible).filter(|point| {
+                self.may_retry(point, &error, tries) || self.may_wait_for_memory(point, &error, admitted.as_ref(), memory_failures)
+            });
+            let Some(back) = back.filter(|_| sink.rewind()) else {
                 return Err(Box::pin(self.give_up(error, completed.map(|rows| tag(planned.prepared.command, rows)), sink)).await);
             };
+            drop(running);
+            self.cancel.withdraw_out_of_memory();
             Box::pin(self.return_to(back, &error)).await?;
+            if error.code == SqlState::OUT_OF_MEMORY {
+                drop(admitted.take());
+                memory_failures += 1;
+                admitted = Some(Box::pin(self.admit(planned, memory_failures)).await?);
+            }
             let since = *first_failure.get_or_insert_with(tokio::time::Instant::now);
-            if back.restarts() && starvation::is_starved(planned, tries, since) {
+            if back.restarts() && error.code != SqlState::OUT_OF_MEMORY && starvation::is_starved(planned, tries, since) {
                 Box::pin(self.lock_out_writers(planned)).await?;
             }
             self.release_point(point);
@@ -733,22 +733,6 @@ pub(super) fn parse_generated(sql: &str) -> Result<crate::front::Parsed> {
 /// `0A000`
 pub(super) fn not_in_stable_function(command: &str) -> SqlError {
     SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, format!("{command} is not allowed in a non-volatile function"))
-}
-
-/// Whether a plan has an operator that keeps rows in memory.
-fn buffers_rows(root: &Plan) -> bool {
-    plan::walk::any_node(root, &mut |part| {
-        matches!(
-            part.node,
-            Node::Sort { .. }
-                | Node::Aggregate(_)
-                | Node::Distinct { .. }
-                | Node::Window { .. }
-                | Node::HashJoin { .. }
-                | Node::SetOp { .. }
-                | Node::With { .. }
-        )
-    })
 }
 
 /// Other sessions cannot see that a temporary table uses a type, and may drop it. Its values have no meaning then.

@@ -16,7 +16,7 @@ use super::run::{Commit, Ran, tag};
 use super::{Session, enter_for_bytes, redact};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{GrantTarget, RightsStatement, RoleOption};
-use crate::front::{self, Parsed, Transaction};
+use crate::front::{self, Parsed, QueryString, Transaction};
 use crate::types::{DataType, Datum, Io, NO_TYPMOD, own, parse_text};
 
 /// How many parsed transaction commands a session keeps, and how long each may be.
@@ -95,7 +95,7 @@ impl Session {
         enter_for_bytes(sql.len(), &self.cancel).await;
         let marks = [crate::catalog::pinned::user_objects::PINNED_BODY, crate::plan::bind::GENERATED_SQL];
         if self.env.ttl_table.is_some() && marks.iter().any(|mark| sql.starts_with(mark)) {
-            return Box::pin(self.run_statements(&front::parse(sql)?, sink)).await;
+            return Box::pin(self.run_statements(QueryString::from(front::parse(sql)?), sink)).await;
         }
         let (template, known) = self.db.plans.templates.find(sql, &self.env.plan_environment);
         let by_template = match (&template, &known) {
@@ -106,13 +106,13 @@ impl Session {
             _ => false,
         };
         if !by_template {
-            let statements = front::parse_for(self.env.view.release(), sql)?;
-            self.remember_transaction_command(&statements);
-            if statements.is_empty() {
+            let query = QueryString::parse(self.env.view.release(), sql)?;
+            self.remember_transaction_command(&query.statements);
+            if query.count == 0 {
                 sink.empty().await?;
             }
-            let by_template = match (&statements[..], &template, &known) {
-                ([one], Some(template), Found::Again | Found::Plan(_)) => {
+            let by_template = match (&query.statements[..], &template, &known) {
+                ([one], Some(template), Found::Again | Found::Plan(_)) if query.count == 1 => {
                     self.log_statement(&one.statement, sql);
                     Box::pin(self.run_again(template, one, sink)).await?
                 }
@@ -120,24 +120,32 @@ impl Session {
             };
             if !by_template {
                 // Apart, so that the future of a text whose plan is known is not as large as that of everything that a statement may be.
-                Box::pin(self.run_statements(&statements, sink)).await?;
+                Box::pin(self.run_statements(query, sink)).await?;
             }
         }
         Ok(())
     }
 
-    async fn run_statements(&mut self, statements: &[Parsed], sink: &mut dyn ResultSink) -> Result<()> {
-        self.env.several_statements = statements.len() > 1;
-        for (at, parsed) in statements.iter().enumerate() {
-            if at > 0 {
-                // PostgreSQL: `statement_timeout` is for each statement of a query string.
-                self.start_timeout();
-                self.await_role_rate(parsed.text()).await?;
+    async fn run_statements(&mut self, mut query: QueryString, sink: &mut dyn ResultSink) -> Result<()> {
+        self.env.several_statements = query.count > 1;
+        let mut is_first = true;
+        loop {
+            for parsed in &query.statements {
+                if !std::mem::take(&mut is_first) {
+                    // PostgreSQL: `statement_timeout` is for each statement of a query string.
+                    self.start_timeout();
+                    self.await_role_rate(parsed.text()).await?;
+                }
+                self.measure_statement(parsed);
+                self.run_statement(parsed, query.count == 1, sink).await?;
             }
-            self.measure_statement(parsed);
-            self.run_statement(parsed, statements.len() == 1, sink).await?;
+            if !query.has_more() {
+                return Ok(());
+            }
+            self.cancel.enter().await;
+            self.start_timeout();
+            query.advance()?;
         }
-        Ok(())
     }
 
     /// Runs one statement to its end and answers for it. `alone`: nothing else belongs to its implicit transaction.

@@ -95,7 +95,7 @@ pub(super) struct NamedSavepoint {
     kv: Savepoint,
     state: TransactionState,
     /// Portals there were: later ones go with what the savepoint takes back.
-    portals: Vec<String>,
+    portals: super::portals::PortalMarks,
     /// How many advisory locks the transaction had taken.
     locks: usize,
     /// How many object locks.
@@ -588,7 +588,7 @@ impl Session {
         self.local_settings.clear();
         self.see_temporary();
         if !self.portals.is_empty() {
-            self.portals.retain(|_, portal| portal.cursor.as_mut().is_some_and(|cursor| cursor.outlives(committed)));
+            self.portals.end_transaction(committed);
             self.list_cursors();
         }
     }
@@ -607,7 +607,7 @@ impl Session {
     /// SAVEPOINT.
     pub(super) fn savepoint(&mut self, name: &str) -> Result<()> {
         self.block("SAVEPOINT", name)?;
-        let (state, portals) = (self.transaction_state(), self.portals.keys().cloned().collect());
+        let (state, portals) = (self.transaction_state(), self.portals.marks().clone());
         let locks = self.env.functions.advisory.in_transaction();
         let txn = self.transaction();
         let (kv, object_locks) = (txn.kv.savepoint(), txn.locks.count());
@@ -638,7 +638,7 @@ impl Session {
         txn.failed = false;
         let Some(savepoint) = txn.savepoints.pop() else { return Ok(()) };
         let (audited, locks) = (self.restore_transaction(&savepoint.state), savepoint.locks);
-        self.portals.retain(|name, _| savepoint.portals.contains(name));
+        self.portals.retain(|name, _| savepoint.portals.contains_key(name));
         self.transaction().savepoints.push(savepoint);
         self.list_cursors();
         self.env.functions.advisory.rollback_to(locks).await;
@@ -711,7 +711,7 @@ impl Session {
                     txn.kv.rollback().await;
                     self.env.functions.advisory.rollback_to(0).await;
                 }
-                let known = |name: &String| txn.savepoints.iter().any(|savepoint| savepoint.portals.contains(name));
+                let known = |name: &str| txn.savepoints.iter().any(|savepoint| savepoint.portals.contains_key(name));
                 self.portals.retain(|name, portal| portal.cursor.is_some() || known(name));
             }
             _ => self.abandon().await,

@@ -36,7 +36,7 @@ pub(crate) fn depth(tokens: &[TokenWithSpan]) -> usize {
             Token::Word(w) if w.quote_style.is_none() => match w.value.as_str() {
                 "case" => depth += 1,
                 "end" => depth = depth.saturating_sub(1),
-                "not" | "union" | "except" | "intersect" | "join" => run += 1,
+                "not" | "except" | "intersect" | "join" => run += 1,
                 _ => {}
             },
             Token::Minus | Token::Plus | Token::Tilde | Token::AtSign | Token::CustomBinaryOperator(_) => run += 1,

@@ -20,6 +20,7 @@ mod copy;
 mod jobs;
 mod leading;
 pub(crate) mod lex;
+mod query_string;
 mod schema;
 pub mod script;
 mod settings;
@@ -32,9 +33,12 @@ pub use statement::*;
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
+pub use query_string::QueryString;
+
 use crate::cancel;
 use crate::error::{Result, SqlError, SqlState};
 use crate::grammar::lexer;
+use crate::grammar::lexer::Boundary;
 pub use crate::grammar::too_deep;
 pub use crate::grammar::{MAX_DEPTH, MAX_IDENTIFIER, MAX_TOKENS, Source};
 use crate::types::own;
@@ -88,14 +92,20 @@ fn parse_as(release: Release, author: Author, text: &str) -> Result<Vec<Parsed>>
 
 fn parse_here(release: Release, author: Author, text: &str) -> Result<Vec<Parsed>> {
     let source = Source::new(text);
+    parse_part(release, author, &source, (Boundary::first(&source), usize::MAX)).map(|(statements, _)| statements)
+}
+
+/// Parses the statements from a boundary on, until they have at least so many bytes. Also returns where the rest begins.
+fn parse_part(release: Release, author: Author, source: &Source, part: (Boundary, usize)) -> Result<(Vec<Parsed>, Option<Boundary>)> {
     let mut out = Vec::new();
     let mut notices = Vec::new();
-    for tokens in lexer::statements_of(release, &source, &mut notices)? {
+    let (statements, rest) = lexer::statements_from(release, source, part, &mut notices)?;
+    for tokens in statements {
         if author == Author::User {
-            refuse_calls_by_oid(&source, &tokens)?;
+            refuse_calls_by_oid(source, &tokens)?;
         }
         let weight = lex::weight(&tokens);
-        let statement = with_stack_for(&tokens, || leading::statement(&source, &tokens))?;
+        let statement = with_stack_for(&tokens, || leading::statement(source, &tokens))?;
         out.push(Parsed {
             parameters: lex::parameters(&tokens),
             source: source.clone(),
@@ -106,7 +116,7 @@ fn parse_here(release: Release, author: Author, text: &str) -> Result<Vec<Parsed
             variables: None,
         });
     }
-    Ok(out)
+    Ok((out, rest))
 }
 
 /// Parses exactly one statement, as the extended protocol's Parse message carries. `None`: the empty query.

@@ -119,7 +119,7 @@ impl Names {
 }
 
 /// What to do about a name that is a column and a variable.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Conflict {
     /// `42702`
     #[default]

@@ -27,12 +27,36 @@ const JUNK_AFTER_NUMBER: &str = "trailing junk after numeric literal";
 /// # Errors
 /// `42601` for what is no token; `54000` for more than [`MAX_TOKENS`] of them.
 pub(crate) fn statements(source: &Source, notices: &mut Vec<SqlError>) -> Result<Vec<Vec<TokenWithSpan>>> {
-    statements_of(Release::Pg18, source, notices)
+    read(&mut Lexer::new(source, Release::Pg18), notices, Some(usize::MAX))
 }
 
-/// The same, with the syntax of numbers that a release has.
-pub(crate) fn statements_of(release: Release, source: &Source, notices: &mut Vec<SqlError>) -> Result<Vec<Vec<TokenWithSpan>>> {
-    read(Lexer::new(source, release), notices, true)
+/// A place between two statements of a text.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Boundary {
+    at: usize,
+    counted: usize,
+    wide: usize,
+    ascii: bool,
+}
+
+impl Boundary {
+    /// The start of a text.
+    pub fn first(source: &Source) -> Boundary {
+        Boundary { at: 0, counted: 0, wide: 0, ascii: source.text().is_ascii() }
+    }
+}
+
+/// The statements from `from` on, until they have at least `bytes`, with the syntax of numbers that a release has. Also returns where the rest begins.
+pub(crate) fn statements_from(
+    release: Release,
+    source: &Source,
+    (from, bytes): (Boundary, usize),
+    notices: &mut Vec<SqlError>,
+) -> Result<(Vec<Vec<TokenWithSpan>>, Option<Boundary>)> {
+    let mut lexer = Lexer::resume(source, release, from);
+    let statements = read(&mut lexer, notices, Some(from.at.saturating_add(bytes)))?;
+    let Lexer { at, counted, wide, ascii, .. } = lexer;
+    Ok((statements, (at < source.text().len()).then_some(Boundary { at, counted, wide, ascii })))
 }
 
 /// All tokens of a text, semicolons included.
@@ -40,7 +64,7 @@ pub(crate) fn statements_of(release: Release, source: &Source, notices: &mut Vec
 /// # Errors
 /// As [`statements`].
 pub fn tokens(source: &Source, notices: &mut Vec<SqlError>) -> Result<Vec<TokenWithSpan>> {
-    Ok(read(Lexer::new(source, Release::Pg18), notices, false)?.pop().unwrap_or_default())
+    Ok(read(&mut Lexer::new(source, Release::Pg18), notices, None)?.pop().unwrap_or_default())
 }
 
 /// Semicolons between `BEGIN ATOMIC` and its `END` do not end the statement. Counts that `BEGIN` and the open `CASE`s after it.
@@ -54,16 +78,20 @@ fn depth_in_atomic_body(depth: usize, before: &[TokenWithSpan], next: &Token) ->
     }
 }
 
-fn read(mut lexer: Lexer<'_>, notices: &mut Vec<SqlError>, in_statements: bool) -> Result<Vec<Vec<TokenWithSpan>>> {
+/// With `until`, semicolons end statements, and the first one after that offset ends the reading.
+fn read(lexer: &mut Lexer<'_>, notices: &mut Vec<SqlError>, until: Option<usize>) -> Result<Vec<Vec<TokenWithSpan>>> {
     let mut out = Vec::new();
     let mut current: Vec<TokenWithSpan> = Vec::with_capacity((lexer.text.len() / 4).clamp(4, 4096));
     let (mut steps, mut count, mut atomic_depth) = (Steps::default(), 0usize, 0usize);
     while let Some(token) = lexer.next(notices)? {
         steps.one()?;
         atomic_depth = depth_in_atomic_body(atomic_depth, &current, &token.token);
-        if token.token == Token::SemiColon && in_statements && atomic_depth == 0 {
+        if let Some(until) = until.filter(|_| token.token == Token::SemiColon && atomic_depth == 0) {
             if !current.is_empty() {
                 out.push(std::mem::take(&mut current));
+            }
+            if lexer.at >= until {
+                break;
             }
             lexer.joinable = false;
             continue;
@@ -126,9 +154,11 @@ fn goes_on_word(byte: u8) -> bool {
 
 impl<'a> Lexer<'a> {
     fn new(source: &'a Source, release: Release) -> Self {
-        let text: &str = source.text();
-        let ascii = text.is_ascii();
-        Lexer { source, text, at: 0, counted: 0, wide: 0, ascii, joinable: false, joins: false, style: Style::Plain, release }
+        Lexer::resume(source, release, Boundary::first(source))
+    }
+
+    fn resume(source: &'a Source, release: Release, Boundary { at, counted, wide, ascii }: Boundary) -> Self {
+        Lexer { source, text: source.text(), at, counted, wide, ascii, joinable: false, joins: false, style: Style::Plain, release }
     }
 
     fn byte(&self, ahead: usize) -> u8 {

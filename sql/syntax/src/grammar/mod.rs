@@ -36,6 +36,7 @@ mod parens;
 mod parser;
 mod primary;
 mod query;
+pub mod set_chain;
 pub mod source;
 mod special;
 mod sql_json;

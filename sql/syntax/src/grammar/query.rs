@@ -10,6 +10,7 @@ use sqlparser::tokenizer::{Span, Token};
 use super::ast_extensions::{ExprNode, Locking, Strength};
 use super::keywords::needs_as;
 use super::parser::Parser;
+use super::set_chain;
 use super::{MAX_DEPTH, too_deep};
 use crate::error::{Result, SqlError, SqlState};
 
@@ -34,34 +35,43 @@ impl Parser<'_> {
         Ok(query)
     }
 
-    /// UNION and EXCEPT group to the left; INTERSECT binds more tightly.
+    /// UNION and EXCEPT group to the left; INTERSECT binds more tightly. A chain of one kind of UNION is balanced.
     fn set_operations(&mut self, mut left: SetExpr, inner: bool) -> Result<SetExpr> {
-        for operations in 0.. {
-            let op = match self.word() {
-                "intersect" => SetOperator::Intersect,
-                "union" if !inner => SetOperator::Union,
-                "except" if !inner => SetOperator::Except,
-                _ => break,
-            };
-            // Each of them stands in the one behind it.
-            if operations == 2 * MAX_DEPTH {
+        let mut depth = 0;
+        let mut next = self.set_operator(inner);
+        while let Some((op, set_quantifier)) = next {
+            depth += 1;
+            if depth > 2 * MAX_DEPTH {
                 return Err(too_deep());
             }
-            self.at += 1;
-            let set_quantifier = if self.accept(&["all"]) {
-                SetQuantifier::All
-            } else if self.accept(&["distinct"]) {
-                SetQuantifier::Distinct
-            } else {
-                SetQuantifier::None
-            };
-            let mut right = self.set_operand()?;
-            if op != SetOperator::Intersect {
-                right = self.set_operations(right, true)?;
+            let mut operands = vec![left];
+            while next == Some((op, set_quantifier)) && (op == SetOperator::Union || operands.len() == 1) {
+                let operand = self.set_operand()?;
+                operands.push(if op == SetOperator::Intersect { operand } else { self.set_operations(operand, true)? });
+                next = self.set_operator(inner);
             }
-            left = SetExpr::SetOperation { left: Box::new(left), op, set_quantifier, right: Box::new(right) };
+            left = set_chain::of(operands, op, set_quantifier).ok_or_else(|| SqlError::internal("a set operation without operands"))?;
         }
         Ok(left)
+    }
+
+    /// `inner`: only INTERSECT is accepted.
+    fn set_operator(&mut self, inner: bool) -> Option<(SetOperator, SetQuantifier)> {
+        let op = match self.word() {
+            "intersect" => SetOperator::Intersect,
+            "union" if !inner => SetOperator::Union,
+            "except" if !inner => SetOperator::Except,
+            _ => return None,
+        };
+        self.at += 1;
+        let quantifier = if self.accept(&["all"]) {
+            SetQuantifier::All
+        } else if self.accept(&["distinct"]) {
+            SetQuantifier::Distinct
+        } else {
+            SetQuantifier::None
+        };
+        Some((op, quantifier))
     }
 
     fn set_operand(&mut self) -> Result<SetExpr> {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use super::addresses;
+use super::channels::Channels;
 use super::definitions;
 use super::extended;
 use super::extension_classes;
@@ -35,7 +36,7 @@ pub struct Lookup {
     /// The newest catalog, if that of `view` is older. Questions about privileges go to it.
     present: Option<Arc<CatalogSnapshot>>,
     /// The channels that the session listens on.
-    channels: Option<Arc<Mutex<Vec<String>>>>,
+    channels: Option<Arc<Mutex<Channels>>>,
     /// The event of the event trigger that the session is running.
     event: super::CurrentEvent,
 }
@@ -85,7 +86,7 @@ impl Lookup {
     }
 
     /// Answers `pg_listening_channels()` from this list, which the session keeps current.
-    pub fn with_channels(self, channels: Arc<Mutex<Vec<String>>>) -> Self {
+    pub fn with_channels(self, channels: Arc<Mutex<Channels>>) -> Self {
         Lookup { channels: Some(channels), ..self }
     }
 
@@ -171,7 +172,7 @@ impl CatalogLookup for Lookup {
                 regions.map(|regions| Datum::text(regions.or_primary(text(0))))
             }
             _ if name.starts_with("pg_event_trigger_") => self.event.answer(name),
-            "pg_listening_channels" => Ok(super::array(DataType::TEXT, self.channels.as_ref()?.lock().clone())),
+            "pg_listening_channels" => Ok(super::array(DataType::TEXT, self.channels.as_ref()?.lock().in_order())),
             "pg_table_is_visible" => Ok(match self.view.class(oid()) {
                 Some(class) => Datum::Bool(self.view.is_visible(&class, oid())),
                 // A composite type is in `pg_class` too.

@@ -42,6 +42,7 @@ mod attributes;
 pub(crate) mod build_config;
 mod by_key;
 mod cells;
+pub mod channels;
 mod classes;
 mod constraints;
 mod create_table;

@@ -22,8 +22,8 @@ use crate::deparse::scope::{Scope, ScopeColumn, ScopeRelation};
 use crate::deparse::standard::{cte_clauses, standard_sql};
 use crate::deparse::{Objects, Printer, Queries, column_parts, direction};
 use crate::functions::{SessionView, quote_ident, select_common_type};
-use crate::grammar::CloneTree;
 use crate::grammar::ast_extensions::{Cycle, ExprNode, Search};
+use crate::grammar::{CloneTree, set_chain};
 use crate::plan::bind::extension_calls::ExtensionCalls;
 use crate::plan::bind::name_of;
 use crate::types::release::Release;
@@ -286,16 +286,18 @@ impl QueryPrinter<'_> {
     }
 
     fn set_operation(&self, body: &SetExpr, around: &Scope<'_>, names: Option<&[String]>, visible: bool) -> Option<String> {
-        let (left, op, quantifier, right) = match body {
-            SetExpr::SetOperation { left, op, set_quantifier, right } => (left, op, set_quantifier, right),
+        let (op, quantifier) = match body {
+            SetExpr::SetOperation { op, set_quantifier, .. } => (op, set_quantifier),
             SetExpr::Select(select) => {
                 return self.select(select, None, &self.scope(&select.from, Some(around))?, names, visible);
             }
             SetExpr::Values(values) => return self.values(values, around, names),
             _ => return None,
         };
+        let operands = set_chain::operands(body);
+        let (first, others) = operands.split_first()?;
         // On the left the same operation again needs no parentheses.
-        if let SetExpr::SetOperation { op: inner, set_quantifier, .. } = &**left
+        if let SetExpr::SetOperation { op: inner, set_quantifier, .. } = first
             && (inner, set_quantifier) != (op, quantifier)
         {
             return None;
@@ -305,11 +307,11 @@ impl QueryPrinter<'_> {
             ast::SetQuantifier::None => "",
             _ => return None,
         };
-        if matches!(&**right, SetExpr::SetOperation { .. } | SetExpr::Query(_)) {
+        if others.iter().any(|operand| matches!(operand, SetExpr::SetOperation { .. } | SetExpr::Query(_))) {
             return None;
         }
-        let (left, right) = (self.set_operation(left, around, names, visible)?, self.set_operation(right, around, names, false)?);
-        Some(format!("{left}\n{op}{all}\n{right}"))
+        let printed = operands.iter().enumerate().map(|(at, operand)| self.set_operation(operand, around, names, visible && at == 0));
+        Some(printed.collect::<Option<Vec<String>>>()?.join(&format!("\n{op}{all}\n")))
     }
 
     fn values(&self, values: &ast::Values, scope: &Scope<'_>, names: Option<&[String]>) -> Option<String> {

@@ -166,7 +166,7 @@ impl View {
                 });
                 Some(format!("BEGIN ATOMIC\n{}END", statements.collect::<Option<String>>()?))
             }
-            Body::Source(_) | Body::Aggregate(_) => None,
+            Body::Source(_) | Body::Aggregate(_) | Body::MovingAggregate { .. } => None,
         }
     }
 
@@ -213,7 +213,7 @@ impl View {
         let has_names = all.iter().any(|parameter| !parameter.name.is_empty());
         let source = match &routine.body {
             Body::Source(text) => text,
-            Body::Aggregate(_) => "aggregate_dummy",
+            Body::Aggregate(_) | Body::MovingAggregate { .. } => "aggregate_dummy",
             Body::Return(_) | Body::Atomic(_) => "",
         };
         let mut out =
@@ -246,10 +246,14 @@ impl View {
 }
 
 fn aggregate_row(routine: &Routine) -> Option<Row> {
-    let Body::Aggregate(aggregate) = &routine.body else { return None };
+    let aggregate = routine.body.aggregate()?;
+    let (moving, inverse) =
+        if let Body::MovingAggregate { moving, inverse, .. } = &routine.body { (Some(moving), *inverse) } else { (None, 0) };
     let mut out = row![routine.id, 'n', 0_i16, aggregate.transition, aggregate.finisher.unwrap_or(0), aggregate.combiner.unwrap_or(0)];
-    out.extend(row![0_u32, 0_u32, 0_u32, 0_u32, 0_u32, aggregate.finisher_takes_arguments, false, 'r', 'r', 0_u32]);
-    out.extend(row![aggregate.state, aggregate.state_bytes, 0_u32, 0, aggregate.initial.as_ref(), ()]);
+    out.extend(row![0_u32, 0_u32, moving.map_or(0, |own| own.transition), inverse, moving.and_then(|own| own.finisher).unwrap_or(0)]);
+    out.extend(row![aggregate.finisher_takes_arguments, moving.is_some_and(|own| own.finisher_takes_arguments), 'r', 'r', 0_u32]);
+    out.extend(row![aggregate.state, aggregate.state_bytes, moving.map_or(0, |own| own.state.0), moving.map_or(0, |own| own.state_bytes)]);
+    out.extend(row![aggregate.initial.as_ref(), moving.and_then(|own| own.initial.as_ref())]);
     Some(out)
 }
 

@@ -2,17 +2,20 @@
 //!
 //! A match starts as early as it can, and is the longest one there, or the shortest if the pattern's first preference says so.
 //! `regex-automata` finds the start wherever it can take the pattern, because it searches for literals much faster than a DFA reads.
-//! It cannot be interrupted, so it gets only searches of a bounded cost. The lazy DFAs of [`super::dfa`] do the rest.
+//! It takes long to build, so a pattern gets it only after some use. It cannot be interrupted, so it gets only searches of a bounded cost.
+//! The lazy DFAs of [`super::dfa`] do the rest.
 //!
 //! Compiled patterns are kept per thread, since a pattern is nearly always the same for every row.
 
-use std::cell::{OnceCell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
+use std::hash::BuildHasher;
 use std::ops::{ControlFlow, Range};
 use std::rc::Rc;
 
+use meridian_clock::thresholds::REGEXP_LIBRARY_WORK;
 use regex_automata::{Input, meta};
 use regex_syntax::hir::Hir;
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use super::captures::{Division, Part};
 use super::dfa::{Automaton, Context};
@@ -25,9 +28,15 @@ use crate::cancel;
 use crate::error::Result;
 
 /// Compiled patterns that a thread keeps.
-const CACHE_ENTRIES: usize = 64;
-/// The memory of their automata above which a thread keeps only the newest.
+const CACHE_ENTRIES: usize = 1024;
+/// The memory of their automata above which a thread evicts some.
 const CACHE_BYTES: usize = 16 << 20;
+/// What a search counts as beside its text.
+const SEARCH_WORK: usize = 16;
+/// Finding the span and the groups of a match takes this many times as long as finding that there is one.
+const FIND_WORK_FACTOR: usize = 8;
+/// A pattern of more states is built at once, because the lazy DFAs may reach their limit with it.
+const LAZY_LIBRARY_STATES_MAX: usize = 256;
 /// The memory of a pattern in `regex-automata`.
 const LIBRARY_BYTES_MAX: usize = 1 << 20;
 /// The largest product of a pattern's states and a text's bytes that `regex-automata` gets: about a second in its slowest engine.
@@ -63,7 +72,9 @@ pub enum Wanted {
 /// A compiled pattern.
 pub struct Pattern {
     context: Context,
-    library: Option<meta::Regex>,
+    library: OnceCell<Option<meta::Regex>>,
+    /// The work that was done without the library.
+    work: Cell<usize>,
     /// The library's end and groups are right too ([`hir::is_greedy_row`]).
     is_library_exact: bool,
     /// Finds the ends of matches that start anywhere.
@@ -82,20 +93,37 @@ enum Starts<'a> {
 impl Pattern {
     fn new(pattern: &str, options: Options) -> Result<Pattern> {
         let syntax = parser::parse(pattern, options)?;
-        let limits = meta::Config::new().nfa_size_limit(Some(LIBRARY_BYTES_MAX));
-        let library = hir::of(&syntax).and_then(|tree| meta::Builder::new().configure(limits).build_from_hir(&tree).ok());
-        let is_library_exact = library.is_some() && hir::is_greedy_row(&syntax.root);
+        let work = Cell::new(if syntax.root.size > LAZY_LIBRARY_STATES_MAX { REGEXP_LIBRARY_WORK.get() } else { 0 });
+        let is_library_exact = hir::is_greedy_row(&syntax.root);
         let search = |direction| Automaton::new(vec![vec![Piece::once(Atom::Group(syntax.root.clone()))]], direction, Start::Anywhere);
         let any_end = search(Direction::Forward);
         let any_start = search(Direction::Backward);
-        Ok(Pattern { context: Context::new(syntax)?, library, is_library_exact, any_end, any_start, root: OnceCell::new() })
+        Ok(Pattern {
+            context: Context::new(syntax)?,
+            library: OnceCell::new(),
+            work,
+            is_library_exact,
+            any_end,
+            any_start,
+            root: OnceCell::new(),
+        })
     }
 
-    /// The library's regular expression, if it may search this text.
-    fn library_for(&self, text: &str) -> Option<&meta::Regex> {
+    fn bytes(&self) -> usize {
+        // The library's caches grow to about the size of its automata.
+        self.context.bytes() + self.library.get().and_then(Option::as_ref).map_or(0, |library| 2 * library.memory_usage())
+    }
+
+    /// The library's regular expression, if it may search this text. `factor`: the work for each byte without it.
+    fn library_for(&self, text: &str, factor: usize) -> Option<&meta::Regex> {
         let syntax = &self.context.syntax;
         let is_bounded = syntax.root.size.saturating_mul(text.len()) <= LIBRARY_STEPS_MAX;
-        self.library.as_ref().filter(|_| is_bounded && (syntax.word.is_none() || text.is_ascii()))
+        self.work.set(self.work.get().saturating_add((text.len() + SEARCH_WORK) * factor));
+        if !is_bounded || self.work.get() < REGEXP_LIBRARY_WORK.get() || syntax.word.is_some() && !text.is_ascii() {
+            return None;
+        }
+        let limits = || meta::Config::new().nfa_size_limit(Some(LIBRARY_BYTES_MAX));
+        self.library.get_or_init(|| meta::Builder::new().configure(limits()).build_from_hir(&hir::of(syntax)?).ok()).as_ref()
     }
 
     /// Whether the pattern matches anywhere in the text.
@@ -103,7 +131,7 @@ impl Pattern {
     /// # Errors
     /// `57014`; `2201B` if the pattern's automata exceed their limit.
     pub fn is_match(&self, text: &str) -> Result<bool> {
-        if let Some(library) = self.library_for(text) {
+        if let Some(library) = self.library_for(text, 1) {
             return Ok(library.is_match(text));
         }
         if self.context.syntax.root.traits.refers_back {
@@ -144,7 +172,7 @@ impl Pattern {
     }
 
     fn starts(&self, text: &str, from: usize) -> Result<Starts<'_>> {
-        if let Some(library) = self.library_for(text) {
+        if let Some(library) = self.library_for(text, FIND_WORK_FACTOR) {
             return Ok(Starts::Library(library));
         }
         let mut starts = Positions::new(from);
@@ -212,8 +240,10 @@ impl Pattern {
     }
 }
 
+type Cache = FxHashMap<(String, Options), Rc<Pattern>>;
+
 thread_local! {
-    static CACHE: RefCell<FxHashMap<(String, Options), Rc<Pattern>>> = RefCell::default();
+    static CACHE: RefCell<Cache> = RefCell::default();
 }
 
 /// The compiled form of a pattern.
@@ -227,9 +257,13 @@ pub fn compile(pattern: &str, options: Options) -> Result<Rc<Pattern>> {
     }
     let built = Rc::new(Pattern::new(pattern, options)?);
     CACHE.with_borrow_mut(|cache| {
-        let bytes: usize = cache.iter().map(|((text, _), pattern)| text.len() * size_of::<Piece>() + pattern.context.bytes()).sum();
-        if cache.len() >= CACHE_ENTRIES || bytes > CACHE_BYTES {
-            cache.clear();
+        let bytes =
+            |cache: &Cache| cache.iter().map(|((text, _), pattern)| text.len() * size_of::<Piece>() + pattern.bytes()).sum::<usize>();
+        // Eviction is random, so that a cycle through more patterns than fit still finds most of them.
+        let mut round = 0;
+        while cache.len() >= CACHE_ENTRIES || bytes(cache) > CACHE_BYTES {
+            round += 1;
+            cache.retain(|other, _| !FxBuildHasher.hash_one((other, &key, round)).is_multiple_of(8));
         }
         cache.insert(key, built.clone());
     });

@@ -59,3 +59,11 @@ async fn a_long_search_ends_when_its_statement_is_cancelled() {
     });
     assert_eq!(error.await.code, SqlState::QUERY_CANCELED);
 }
+
+#[test]
+fn a_cycle_through_more_patterns_than_fit_finds_most_of_them() {
+    let all = || (0..1200).map(|n| compile(&format!("^item {n}$"), Options::default()).unwrap()).collect::<Vec<_>>();
+    let (first, second) = (all(), all());
+    let kept = first.iter().zip(&second).filter(|(a, b)| std::rc::Rc::ptr_eq(a, b)).count();
+    assert!((600..1200).contains(&kept), "{kept}");
+}

@@ -320,12 +320,21 @@ impl References<'_> {
             Body::Return(query) => self.definition(query),
             Body::Atomic(queries) => self.definitions(queries),
             Body::Aggregate(aggregate) => {
-                let functions = aggregate.finisher.iter_mut().chain(&mut aggregate.combiner).chain([&mut aggregate.transition]);
-                self.oids(Class::Function, functions);
-                self.types([&mut aggregate.state]);
+                self.aggregate(aggregate);
+                Ok(())
+            }
+            Body::MovingAggregate { plain, moving, inverse } => {
+                self.aggregate(plain);
+                self.aggregate(moving);
+                self.oids(Class::Function, [inverse]);
                 Ok(())
             }
         }
+    }
+
+    fn aggregate(&mut self, aggregate: &mut crate::catalog::routine::Aggregate) {
+        self.oids(Class::Function, aggregate.finisher.iter_mut().chain(&mut aggregate.combiner).chain([&mut aggregate.transition]));
+        self.types([&mut aggregate.state]);
     }
 
     fn user_object(&mut self, object: &mut UserObject) {

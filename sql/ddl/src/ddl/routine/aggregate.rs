@@ -5,7 +5,7 @@ use sqlparser::ast;
 use super::create::check_determined;
 use super::{invalid, shown_with};
 use crate::catalog::descriptor::Oid;
-use crate::catalog::routine::{Aggregate, Body, Mode, RoutineKind};
+use crate::catalog::routine::{Aggregate, Body, Mode, Routine, RoutineKind};
 use crate::ddl::DdlRun;
 use crate::ddl::names::display;
 use crate::error::{Result, SqlError, SqlState};
@@ -25,6 +25,13 @@ struct Support {
     strict: bool,
 }
 
+/// The functions of an aggregate for groups, or those for moving frames.
+struct Implementation {
+    aggregate: Aggregate,
+    returns: DataType,
+    is_strict: bool,
+}
+
 impl DdlRun<'_> {
     pub(super) async fn create_aggregate(
         &mut self,
@@ -41,17 +48,9 @@ impl DdlRun<'_> {
         {
             return Err(SqlError::unsupported("an aggregate with an output, variadic, optional or \"any\" parameter"));
         }
-        let Some(state) = options.iter().find_map(|option| if let AggregateOption::State(ty) = option { Some(ty) } else { None }) else {
-            return invalid("aggregate stype must be specified");
-        };
-        let state = self.analyzer.data_type(self.catalog(), state)?.0;
-        if state.info().is_some_and(|info| info.kind == 'p') && !is_polymorphic(state) {
-            return Err(SqlError::unsupported(format!("an aggregate with a state of type {}", state.name())));
-        }
-        check_determined(&routine, state)?;
-        let types: Vec<DataType> = std::iter::once(state).chain(routine.input_types()).collect();
-        let (aggregate, returns) = self.aggregate_of(&types, options)?;
-        (routine.returns, routine.body, routine.options.volatility, routine.options.cost) = (returns, Body::Aggregate(aggregate), 'i', 1.0);
+        let plain = self.implementation(&routine, &options.iter().collect::<Vec<_>>())?;
+        routine.returns = plain.returns;
+        (routine.body, routine.options.volatility, routine.options.cost) = (self.aggregate_body(&routine, plain, options)?, 'i', 1.0);
         for option in options {
             if let AggregateOption::Parallel(letter) = option {
                 routine.options.parallel = *letter;
@@ -60,9 +59,52 @@ impl DdlRun<'_> {
         self.store_routine(routine, or_replace).await.map(drop)
     }
 
-    /// The definition and its result type. `types`: the state, then the arguments.
-    fn aggregate_of(&self, types: &[DataType], options: &[AggregateOption]) -> Result<(Aggregate, DataType)> {
-        let state = types[0];
+    /// Adds the implementation for moving frames, if the options have one.
+    fn aggregate_body(&self, routine: &Routine, plain: Implementation, options: &[AggregateOption]) -> Result<Body> {
+        let moving: Vec<&AggregateOption> =
+            options.iter().filter_map(|option| if let AggregateOption::Moving(option) = option { Some(&**option) } else { None }).collect();
+        let inverse = options.iter().find_map(|option| if let AggregateOption::Inverse(name) = option { Some(name) } else { None });
+        if moving.is_empty() && inverse.is_none() {
+            return Ok(Body::Aggregate(plain.aggregate));
+        }
+        let has_state = moving.iter().any(|option| matches!(option, AggregateOption::State(_)));
+        match (has_state, moving.iter().any(|option| matches!(option, AggregateOption::Transition(_)))) {
+            (true, true) => {}
+            (true, false) => return invalid("aggregate msfunc must be specified when mstype is specified"),
+            (false, true) => return invalid("aggregate msfunc must not be specified without mstype"),
+            (false, false) if inverse.is_some() => return invalid("aggregate minvfunc must not be specified without mstype"),
+            (false, false) => return invalid("aggregate mfinalfunc and minitcond must not be specified without mstype"),
+        }
+        let moving = self.implementation(routine, &moving)?;
+        let Some(name) = inverse else { return invalid("aggregate minvfunc must be specified when mstype is specified") };
+        let state = moving.aggregate.state;
+        let inverse = self.support_function(name, &std::iter::once(state).chain(routine.input_types()).collect::<Vec<_>>())?;
+        if inverse.returns != state {
+            let message = format!("return type of inverse transition function {} is not {}", display(name), state.name());
+            return Err(SqlError::new(SqlState::DATATYPE_MISMATCH, message));
+        }
+        if inverse.strict != moving.is_strict {
+            return invalid("strictness of aggregate's forward and inverse transition functions must match");
+        }
+        if moving.returns != plain.returns {
+            let (moving, plain) = (moving.returns.name(), plain.returns.name());
+            return invalid(&format!(
+                "moving-aggregate implementation returns type {moving}, but plain implementation returns type {plain}"
+            ));
+        }
+        Ok(Body::MovingAggregate { plain: plain.aggregate, moving: moving.aggregate, inverse: inverse.oid })
+    }
+
+    fn implementation(&self, routine: &Routine, options: &[&AggregateOption]) -> Result<Implementation> {
+        let Some(state) = options.iter().find_map(|option| if let AggregateOption::State(ty) = option { Some(ty) } else { None }) else {
+            return invalid("aggregate stype must be specified");
+        };
+        let state = self.analyzer.data_type(self.catalog(), state)?.0;
+        if state.info().is_some_and(|info| info.kind == 'p') && !is_polymorphic(state) {
+            return Err(SqlError::unsupported(format!("an aggregate with a state of type {}", state.name())));
+        }
+        check_determined(routine, state)?;
+        let types = &std::iter::once(state).chain(routine.input_types()).collect::<Vec<DataType>>()[..];
         let finisher_takes_arguments = options.iter().any(|option| matches!(option, AggregateOption::FinisherTakesArguments));
         let (mut transition, mut initial, mut finisher, mut combiner, mut state_bytes) = (None, None, None, None, 0);
         for option in options {
@@ -75,6 +117,7 @@ impl DdlRun<'_> {
                 AggregateOption::Combiner(name) => combiner = Some(self.support_function(name, &[state, state])?.oid),
                 AggregateOption::StateBytes(bytes) => state_bytes = *bytes,
                 AggregateOption::State(_) | AggregateOption::FinisherTakesArguments | AggregateOption::Parallel(_) => {}
+                AggregateOption::Moving(_) | AggregateOption::Inverse(_) => {}
             }
         }
         let Some((name, transition)) = transition else { return invalid("aggregate sfunc must be specified") };
@@ -93,7 +136,8 @@ impl DdlRun<'_> {
         }
         let returns = finisher.as_ref().map_or(state, |finisher| finisher.returns);
         let finisher = finisher.map(|finisher| finisher.oid);
-        Ok((Aggregate { transition: transition.oid, state, initial, finisher, finisher_takes_arguments, combiner, state_bytes }, returns))
+        let aggregate = Aggregate { transition: transition.oid, state, initial, finisher, finisher_takes_arguments, combiner, state_bytes };
+        Ok(Implementation { aggregate, returns, is_strict: transition.strict })
     }
 
     /// The function of a name that takes these types as they are.

@@ -144,6 +144,7 @@ fn each_routine(node: &Plan, visit: &mut dyn FnMut(FunctionRef)) {
     };
     match &node.node {
         Node::FunctionScan { function, .. } => note(*function),
+        Node::Window { calls, .. } => calls.iter().for_each(|call| note(call.function)),
         Node::ProjectSet { exprs, .. } => {
             for expr in exprs {
                 if let ProjectSetExpr::Set { function, .. } = expr {

@@ -38,7 +38,7 @@ impl TableRead {
             return None;
         }
         let access = Access::new(scan).ok()?;
-        let is_equality = range.lower.is_none() && range.upper.is_none() && range.null_equal.is_empty() && !range.any;
+        let is_equality = range.lower.is_none() && range.upper.is_none() && range.null_equal.is_empty() && !range.has_lists();
         let is_point = is_equality && access.layout.unique && range.equal.len() == access.layout.keys.len();
         if is_point && (scan.lock.is_none() || access.layout.primary && scan.filter.is_none()) {
             return Some(TableRead::Key(Box::new(PointRead { columns: access.reader.dependency(), access })));

@@ -351,7 +351,7 @@ fn reads_one_unique_key(input: &Plan) -> bool {
     let Node::Scan(scan) = &input.node else { return false };
     let ([range], Some(table)) = (&scan.ranges[..], scan.table.table()) else { return false };
     let is_unique = |index: &IndexDescriptor| index.unique || index.id == table.primary.id;
-    let is_one_key = |index: &IndexDescriptor| range.equal.len() == index.keys.len() && range.null_equal.is_empty() && !range.any;
+    let is_one_key = |index: &IndexDescriptor| range.equal.len() == index.keys.len() && range.null_equal.is_empty() && !range.has_lists();
     table.all_indexes().any(|index| index.id == scan.index && is_unique(index) && is_one_key(index))
 }
 

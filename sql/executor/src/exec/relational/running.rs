@@ -15,6 +15,7 @@ use meridian_clock::thresholds::{self, STREAMED_WINDOW_OFFSET, Threshold};
 
 use super::basic::mismatch;
 use super::ranks::Numbers;
+use super::sliding::SlidingAggregate;
 use super::sort::{Order, compare_orders};
 use super::window::{Layout, layout, tile};
 use crate::error::{Result, SqlError};
@@ -136,9 +137,17 @@ enum State {
     Nothing,
     Value(Datum),
     Values(VecDeque<Datum>),
-    /// Arguments of the last rows; `None`: the filter leaves the row out.
-    Rows(VecDeque<Option<Vec<Datum>>>),
+    Frame(Box<MovingFrame>),
     Accumulator(Box<dyn Accumulator>),
+}
+
+/// An aggregate over the last rows.
+struct MovingFrame {
+    /// Their arguments; `None`: the filter leaves the row out.
+    rows: VecDeque<Option<Vec<Datum>>>,
+    /// The position of the first in its partition.
+    first: usize,
+    aggregate: SlidingAggregate,
 }
 
 /// One call and its place in the computed row.
@@ -160,7 +169,9 @@ impl Running<'_> {
     fn start(&self) -> Result<State> {
         Ok(match self.way {
             Way::Aggregate(_) => State::Accumulator(self.accumulator()?),
-            Way::Moving(_) => State::Rows(VecDeque::new()),
+            Way::Moving(_) => {
+                State::Frame(Box::new(MovingFrame { rows: VecDeque::new(), first: 0, aggregate: SlidingAggregate::new(self.call)? }))
+            }
             Way::Lag(_) => State::Values(VecDeque::new()),
             _ => State::Nothing,
         })
@@ -199,14 +210,18 @@ impl Running<'_> {
                 }
                 if end == End::Row { accumulator.finish()? } else { Datum::Null }
             }
-            (Way::Moving(before), State::Rows(rows)) => {
+            (Way::Moving(before), State::Frame(frame)) => {
+                let MovingFrame { rows, first, aggregate } = &mut **frame;
                 if rows.len() > before {
                     rows.pop_front();
+                    *first += 1;
                 }
                 rows.push_back(passes().then(|| args.to_vec()));
-                let mut accumulator = self.accumulator()?;
-                rows.iter().flatten().try_for_each(|args| accumulator.update(args))?;
-                accumulator.finish()?
+                let feed = |accumulator: &mut dyn Accumulator, at: usize| {
+                    rows[at - *first].as_ref().map_or(Ok(()), |args| accumulator.update(args))
+                };
+                aggregate.move_to((*first, *first + rows.len()), &feed)?;
+                aggregate.finish()?
             }
             (Way::Lag(_) | Way::Aggregate(_) | Way::Moving(_), _) => return Err(SqlError::internal("a window function without its state")),
         })
@@ -217,7 +232,7 @@ impl Running<'_> {
         match state {
             State::Accumulator(accumulator) => accumulator.finish(),
             State::Value(value) => Ok(value.clone()),
-            State::Nothing | State::Values(_) | State::Rows(_) => Ok(Datum::Null),
+            State::Nothing | State::Values(_) | State::Frame(_) => Ok(Datum::Null),
         }
     }
 }

@@ -42,7 +42,7 @@ fn whole(lookup: &Scan, rows: u64) -> Result<Option<(Plan, Vec<Expr>)>> {
     let table = table_of(&lookup.table)?;
     let index = index_of(table, lookup.index)?;
     let layout = IndexLayout::new(table, index)?;
-    let [IndexRange { equal, lower: None, upper: None, null_equal, any: false, elsewhere: false }] = &lookup.ranges[..] else {
+    let [IndexRange { equal, lower: None, upper: None, null_equal, lists_from: None, elsewhere: false }] = &lookup.ranges[..] else {
         return Ok(None);
     };
     let is_plain = null_equal.is_empty()

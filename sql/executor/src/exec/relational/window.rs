@@ -4,16 +4,23 @@
 use async_trait::async_trait;
 
 use super::basic::mismatch;
+use super::sliding::SlidingAggregate;
 use super::window_frame::{Bounds, Peers, frames};
 use crate::error::{Result, SqlError, SqlState};
-use crate::exec::batch::{BATCH_ROWS, RowBatch};
+use crate::exec::batch::RowBatch;
 use crate::exec::context::ExecContext;
 use crate::exec::memory::Reservation;
+use crate::exec::routine::{self, WindowPartition};
 use crate::exec::{Operator, cancel, subquery, value, walk};
 use crate::functions::{Accumulator, FunctionBody};
 use crate::plan::expr::Expr;
-use crate::plan::node::{Node, Plan, SortKey, WindowCall};
+use crate::plan::logical::volatile;
+use crate::plan::node::{FrameBound, Node, Plan, SortKey, WindowCall};
+use crate::plan::routine::Callee;
 use crate::types::Datum;
+
+/// What needs the memory, as an error names it.
+const PARTITION: &str = "A window partition";
 
 /// State of a `Window`.
 pub(crate) struct Window {
@@ -89,7 +96,7 @@ impl Window {
                     self.reservation = Some(reservation);
                     return Ok(true);
                 }
-                reservation.require(value::row_size(row) + value::row_size(batch.row(at)), "A window partition")?;
+                reservation.require(value::row_size(row) + value::row_size(batch.row(at)), PARTITION)?;
                 self.rows.push(batch.row(at));
                 self.computed.push(row);
                 at += 1;
@@ -109,12 +116,17 @@ impl Window {
         cx: &mut ExecContext<'_>,
     ) -> Result<Vec<Vec<Datum>>> {
         let peers = Peers::of(&self.computed, layout.partition, order);
+        let reservation = self.reservation.get_or_insert_with(|| cx.memory.reservation());
         let mut columns = Vec::with_capacity(calls.len());
         for (call, place) in calls.iter().zip(&layout.calls) {
             let column = match call.function.0.body {
                 FunctionBody::Aggregate { .. } => {
                     let bounds = frames(&call.frame, &self.computed, layout.partition, order, &peers, cx).await?;
-                    aggregate(call, &self.computed, *place, &bounds)?
+                    aggregate(call, &self.computed, *place, &bounds, reservation)?
+                }
+                FunctionBody::Executor => {
+                    let bounds = frames(&call.frame, &self.computed, layout.partition, order, &peers, cx).await?;
+                    Box::pin(user_aggregate(call, &self.computed, *place, &bounds, reservation, cx)).await?
                 }
                 _ => {
                     let needs_frame = matches!(call.function.0.name, "first_value" | "last_value" | "nth_value");
@@ -131,52 +143,70 @@ impl Window {
     }
 }
 
-/// An aggregate over each row's frame. As long as frames only grow at the end, rows are fed once.
+/// An aggregate over each row's frame.
 fn aggregate(
     call: &WindowCall,
     computed: &RowBatch,
     (first, count, filter): (usize, usize, Option<usize>),
     bounds: &Bounds,
+    reservation: &mut Reservation,
 ) -> Result<Vec<Datum>> {
-    let FunctionBody::Aggregate { new, .. } = call.function.0.body else { return Err(SqlError::internal("not an aggregate")) };
-    let types: Vec<_> = call.args.iter().map(Expr::ty).collect();
     let feed = |accumulator: &mut dyn Accumulator, at: usize| -> Result<()> {
         let args = computed.row(at);
         let passes = filter.is_none_or(|f| matches!(args[f], Datum::Bool(true)));
         if passes { accumulator.update(&args[first..first + count]) } else { Ok(()) }
     };
+    // EXCLUDE cuts a frame into parts, each of which moves forwards.
+    let mut parts = bounds.stretches(0).iter().map(|_| SlidingAggregate::new(call)).collect::<Result<Vec<_>>>()?;
     let mut out: Vec<Datum> = Vec::with_capacity(computed.len);
-    let mut accumulator = new(&types);
-    let (mut start, mut end) = (0, 0);
     for row in 0..computed.len {
         cancel::check()?;
-        let Some((from, to)) = bounds.whole(row) else {
-            let mut accumulator = new(&types);
-            for at in bounds.stretches(row).iter().flat_map(|(from, to)| *from..*to) {
-                cancel::check()?;
-                feed(&mut *accumulator, at)?;
-            }
-            out.push(accumulator.finish()?);
+        let stretches = bounds.stretches(row);
+        if row > 0 && stretches == bounds.stretches(row - 1) {
+            out.push(out[row - 1].clone());
             continue;
+        }
+        let value = if let ([whole], [frame]) = (&mut parts[..], stretches) {
+            whole.move_to(*frame, &feed)?;
+            whole.finish()?
+        } else {
+            let mut accumulator = parts[0].empty();
+            for (part, (from, to)) in parts.iter_mut().zip(stretches) {
+                if accumulator.is_associative() {
+                    part.move_to((*from, *to), &feed)?;
+                    part.merge_into(&mut *accumulator)?;
+                } else {
+                    (*from..*to).try_for_each(|at| cancel::check().and_then(|()| feed(&mut *accumulator, at)))?;
+                }
+            }
+            accumulator.finish()?
         };
-        if row > 0 && (from, to) == (start, end) {
-            let same = out[row - 1].clone();
-            out.push(same);
-            continue;
-        }
-        if from != start || to < end {
-            accumulator = new(&types);
-            (start, end) = (from, from);
-        }
-        for at in end..to.max(end) {
-            if at.is_multiple_of(BATCH_ROWS) {
-                cancel::check()?;
-            }
-            feed(&mut *accumulator, at)?;
-        }
-        end = to.max(end);
-        out.push(accumulator.finish()?);
+        reservation.require(value::size(&value), PARTITION)?;
+        out.push(value);
     }
+    Ok(out)
+}
+
+/// A user's aggregate over each row's frame. Its arguments are the routine and a row of values.
+async fn user_aggregate(
+    call: &WindowCall,
+    computed: &RowBatch,
+    (first, _, filter): (usize, usize, Option<usize>),
+    frames: &Bounds,
+    reservation: &mut Reservation,
+    cx: &mut ExecContext<'_>,
+) -> Result<Vec<Datum>> {
+    let callee = Callee::of_call(call.function, &call.args).ok_or_else(|| SqlError::internal("a call without its aggregate"))?;
+    let arguments =
+        |row: &[Datum]| if filter.is_none_or(|f| matches!(row[f], Datum::Bool(true))) { row[first + 1].clone() } else { Datum::Null };
+    let rows: Vec<Datum> = computed.rows().map(arguments).collect();
+    // As in PostgreSQL, which would evaluate the arguments again to remove a row.
+    let is_repeatable = |e: &Expr| !volatile(e) && !walk::any(e, &mut |part| matches!(part, Expr::Subquery { .. }));
+    let may_remove_rows =
+        !matches!(call.frame.start, FrameBound::UnboundedPreceding) && call.args.iter().chain(&call.filter).all(is_repeatable);
+    let mut out = Vec::with_capacity(rows.len());
+    let mut keep = |row: Vec<Datum>| reservation.require(value::row_size(&row), PARTITION).map(|()| out.extend(row));
+    routine::fold_frames(&callee, &WindowPartition { rows: &rows, frames, may_remove_rows }, cx, &mut keep).await?;
     Ok(out)
 }
 

@@ -50,22 +50,17 @@ impl Peers {
 }
 
 /// Rows from the first to before the second; none if they are equal.
-pub(crate) type Stretch = (usize, usize);
+pub type Stretch = (usize, usize);
 
 /// The frame of each row.
 #[derive(Default)]
-pub(crate) struct Bounds {
+pub struct Bounds {
     frames: Vec<Stretch>,
     /// With EXCLUDE: what is left of each frame.
     parts: Option<Vec<[Stretch; 3]>>,
 }
 
 impl Bounds {
-    /// The frame of a row, if nothing is excluded.
-    pub fn whole(&self, row: usize) -> Option<Stretch> {
-        if self.parts.is_some() { None } else { Some(self.frames[row]) }
-    }
-
     /// The stretches of a row's frame, in order.
     pub fn stretches(&self, row: usize) -> &[Stretch] {
         match &self.parts {

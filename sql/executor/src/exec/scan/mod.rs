@@ -256,7 +256,9 @@ impl ScanOperator {
         let mut searched = found.is_some();
         let (mut stretches, elsewhere) = match found {
             Some(points) => (points, Vec::new()),
-            None if matches!(scan.extent, Extent::Under) => (skip_scan::under(&access.layout, &scan.ranges, cx).await?, Vec::new()),
+            None if let Extent::Under(values) = scan.extent => {
+                (skip_scan::under(&access.layout, &scan.ranges, values, cx).await?, Vec::new())
+            }
             None => stretches_of(scan, &access.layout, cx).await?,
         };
         if elsewhere.is_empty() && far_locks::saves_trips(scan, &access, &stretches, cx) {
@@ -277,7 +279,7 @@ impl ScanOperator {
         let rows = cx.catalog.expected_rows(scan.table.id).unwrap_or(0);
         // A program does not report rows that it filters out. So none is sent where it matters whether there was a row.
         let without =
-            in_points || filters_lazily(scan, cx) || !elsewhere.is_empty() || matches!(scan.extent, Extent::Firsts(_) | Extent::Under);
+            in_points || filters_lazily(scan, cx) || !elsewhere.is_empty() || matches!(scan.extent, Extent::Firsts(_) | Extent::Under(_));
         let with_values = if self.filter_suspends { Box::pin(values::with_values(scan, cx)).await?.map(Arc::new) } else { None };
         let filtered = with_values.as_deref().unwrap_or(scan);
         let compiled = if without { None } else { self.program(filtered, &access, estimate / stretches.len() as f64, cx)? };

@@ -9,6 +9,7 @@ use meridian_storage::key::{Span, prefix_end};
 use super::layout::{IndexLayout, KeyPart};
 use crate::error::{Result, SqlError};
 use crate::exec::eval::{EvalCx, eval};
+use crate::plan::expr::Expr;
 use crate::plan::node::IndexRange;
 use crate::types::Datum;
 
@@ -56,26 +57,51 @@ pub(crate) fn stretches(
     out: &mut Vec<Stretch>,
 ) -> Result<()> {
     let mut prefix = layout.prefix.clone();
-    let last = range.equal.len().checked_sub(1).filter(|_| range.any);
-    for (at, expr) in range.equal.iter().enumerate() {
-        let part = part(layout, at)?;
+    let (single, listed) = range.equal.split_at(range.lists_from.unwrap_or(range.equal.len()));
+    for (at, expr) in single.iter().enumerate() {
         let datum = eval(expr, row, cx)?;
-        if Some(at) == last {
-            let mut encoded = elements(&prefix, &datum, part)?;
-            encoded.sort_unstable();
-            encoded.dedup();
-            for prefix in encoded {
-                finish(layout, range, at + 1, prefix, !range.null_equal.is_empty(), row, cx, out)?;
-            }
-            return Ok(());
-        }
         if matches!(datum, Datum::Null) && !range.null_equal.contains(&at) {
             return Ok(());
         }
-        part.encode(&datum, &mut prefix)?;
+        part(layout, at)?.encode(&datum, &mut prefix)?;
     }
-    let has_null = !range.null_equal.is_empty();
-    finish(layout, range, range.equal.len(), prefix, has_null, row, cx, out)
+    let lists = listed.iter().map(|expr| eval(expr, row, cx)).collect::<Result<Vec<_>>>()?;
+    let mut bound = |side: &Option<(Expr, bool)>| -> Result<Bound> {
+        side.as_ref().map(|(expr, inclusive)| Ok((eval(expr, row, cx)?, *inclusive))).transpose()
+    };
+    let (lower, upper) = (bound(&range.lower)?, bound(&range.upper)?);
+    if !range.has_lists() {
+        return finish(layout, range, prefix, (lower, upper), out);
+    }
+    let count = lists.iter().chain(lower.iter().chain(&upper).map(|bound| &bound.0)).map(|list| elements(list).len()).min().unwrap_or(0);
+    let first = out.len();
+    for position in (0..count).filter(|position| lists.iter().all(|list| !elements(list)[*position].is_null())) {
+        let mut key = prefix.clone();
+        for (at, list) in (single.len()..).zip(&lists) {
+            part(layout, at)?.encode(&elements(list)[position], &mut key)?;
+        }
+        let bound = |side: &Bound| side.as_ref().map(|(list, inclusive)| (elements(list)[position].clone(), *inclusive));
+        finish(layout, range, key, (bound(&lower), bound(&upper)), out)?;
+    }
+    let found = out.split_off(first);
+    out.extend(sorted_and_merged(found));
+    Ok(())
+}
+
+/// The value that bounds a column, and whether it is included.
+type Bound = Option<(Datum, bool)>;
+
+/// The same keys in order, each once.
+fn sorted_and_merged(mut stretches: Vec<Stretch>) -> Vec<Stretch> {
+    stretches.sort_unstable_by(|a, b| a.start().cmp(b.start()));
+    stretches.dedup_by(|next, kept| match (&*next, kept) {
+        (Stretch::Span(next), Stretch::Span(kept)) if next.start < kept.end => {
+            kept.end = next.end.clone().max(kept.end.clone());
+            true
+        }
+        (next, kept) => next == kept,
+    });
+    stretches
 }
 
 fn part(layout: &IndexLayout, at: usize) -> Result<&KeyPart> {
@@ -86,29 +112,20 @@ fn part(layout: &IndexLayout, at: usize) -> Result<&KeyPart> {
         .ok_or_else(|| SqlError::internal("more bounds than index columns"))
 }
 
-/// One key prefix per non-NULL element of the array.
-fn elements(prefix: &[u8], array: &Datum, part: &KeyPart) -> Result<Vec<Vec<u8>>> {
-    let Datum::Array(array) = array else { return Ok(Vec::new()) };
-    let mut out = Vec::with_capacity(array.elements.len());
-    for element in array.elements.iter().filter(|e| !matches!(e, Datum::Null)) {
-        let mut key = prefix.to_vec();
-        part.encode(element, &mut key)?;
-        out.push(key);
-    }
-    Ok(out)
+/// The elements of an array. NULL has none.
+fn elements(array: &Datum) -> &[Datum] {
+    if let Datum::Array(array) = array { &array.elements } else { &[] }
 }
 
-#[allow(clippy::too_many_arguments)]
+/// Appends the stretches under `prefix`, which has the values of all equalities.
 fn finish(
     layout: &IndexLayout,
     range: &IndexRange,
-    equal: usize,
     mut prefix: Vec<u8>,
-    has_null: bool,
-    row: &[Datum],
-    cx: &mut EvalCx<'_>,
+    (lower, upper): (Bound, Bound),
     out: &mut Vec<Stretch>,
 ) -> Result<()> {
+    let (equal, has_null) = (range.equal.len(), !range.null_equal.is_empty());
     let crosses_buckets = layout.crosses_buckets(equal);
     if !crosses_buckets {
         layout.set_bucket(&mut prefix)?;
@@ -124,17 +141,10 @@ fn finish(
         return Ok(());
     }
     let part = part(layout, equal)?;
-    let mut bound = |side: &Option<(crate::plan::expr::Expr, bool)>| -> Result<Option<Option<(Datum, bool)>>> {
-        match side {
-            None => Ok(Some(None)),
-            Some((expr, inclusive)) => {
-                let datum = eval(expr, row, cx)?;
-                // Nothing compares with NULL.
-                Ok(if matches!(datum, Datum::Null) { None } else { Some(Some((datum, *inclusive))) })
-            }
-        }
-    };
-    let (Some(lower), Some(upper)) = (bound(&range.lower)?, bound(&range.upper)?) else { return Ok(()) };
+    // Nothing compares with NULL.
+    if lower.iter().chain(&upper).any(|bound| bound.0.is_null()) {
+        return Ok(());
+    }
     let (first, last) = if part.descending { (upper, lower) } else { (lower, upper) };
     let with = |datum: &Datum| -> Result<Vec<u8>> {
         let mut key = prefix.clone();

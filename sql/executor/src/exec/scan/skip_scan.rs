@@ -76,15 +76,15 @@ impl Started {
     }
 }
 
-/// The stretches of `ranges`, which are of the key columns behind the first, under each value of the first.
-pub(super) async fn under(layout: &IndexLayout, ranges: &[IndexRange], cx: &mut ExecContext<'_>) -> Result<Vec<Stretch>> {
+/// The stretches of `ranges`, which are of the key columns behind the first, under each value of the first. `values`: how many the planner expects.
+pub(super) async fn under(layout: &IndexLayout, ranges: &[IndexRange], values: usize, cx: &mut ExecContext<'_>) -> Result<Vec<Stretch>> {
     let mut behind = layout.clone();
     behind.keys.remove(0);
     // Entries with NULL in the first column have the row's own key behind them: no point finds those.
     behind.unique = layout.primary;
     let mut rest = Span::prefix(layout.prefix.clone());
     let mut stretches = Vec::new();
-    for _ in 0..SKIP_SCAN_VALUES.get() {
+    for _ in 0..SKIP_SCAN_VALUES.get().saturating_add(values.saturating_mul(2)) {
         cx.cancel.go_on().await?;
         let first = Scan {
             span: rest.clone(),

@@ -66,7 +66,7 @@ async fn the_first_rows_of_each_range_are_read() {
 #[tokio::test]
 async fn a_second_key_is_looked_up_under_each_value_of_the_first() {
     let f = filled().await;
-    let under = |scan: &mut Scan| scan.extent = Extent::Under;
+    let under = |scan: &mut Scan| scan.extent = Extent::Under(1);
     let range = IndexRange { equal: vec![text("r0006")], ..IndexRange::default() };
     assert_eq!(found(&f, 4, vec![range], Some(op("=", col(2, TEXT), text("r0006"))), under).await, ["6 null r0006"]);
     // There are too many first values to try them all.

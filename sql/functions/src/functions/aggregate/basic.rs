@@ -28,6 +28,9 @@ impl Accumulator for Count {
     fn finish(&self) -> Result<Datum> {
         Ok(Datum::Int8(self.0))
     }
+    fn is_associative(&self) -> bool {
+        true
+    }
     fn size(&self) -> usize {
         16
     }
@@ -69,6 +72,9 @@ impl Accumulator for Extreme {
     fn finish(&self) -> Result<Datum> {
         Ok(self.best.clone())
     }
+    fn is_associative(&self) -> bool {
+        true
+    }
     fn size(&self) -> usize {
         64
     }
@@ -99,6 +105,9 @@ impl Accumulator for ExtremeRow {
     }
     fn finish(&self) -> Result<Datum> {
         Ok(self.best.clone())
+    }
+    fn is_associative(&self) -> bool {
+        true
     }
     fn size(&self) -> usize {
         self.best.size()
@@ -136,6 +145,9 @@ impl Accumulator for Fold {
     }
     fn finish(&self) -> Result<Datum> {
         Ok(self.value.clone())
+    }
+    fn is_associative(&self) -> bool {
+        true
     }
     fn size(&self) -> usize {
         40

@@ -36,6 +36,9 @@ impl Accumulator for Intervals {
         }
         Ok(Datum::Interval(if self.average { interval_div(&self.sum, self.count as f64)? } else { self.sum }))
     }
+    fn is_associative(&self) -> bool {
+        true
+    }
     fn size(&self) -> usize {
         40
     }

@@ -33,6 +33,9 @@ impl Accumulator for SmallSum {
         let Some(sum) = self.0 else { return Ok(Datum::Null) };
         i64::try_from(sum).map(Datum::Int8).map_err(|_| out_of_range("bigint"))
     }
+    fn is_associative(&self) -> bool {
+        true
+    }
     fn size(&self) -> usize {
         32
     }
@@ -103,6 +106,9 @@ impl Accumulator for IntegerMoments {
     fn finish(&self) -> Result<Datum> {
         result(self.want, self.count, &Numeric::from(self.sum), &Numeric::Finite(self.squares.clone(), 0))
     }
+    fn is_associative(&self) -> bool {
+        true
+    }
     fn size(&self) -> usize {
         80
     }
@@ -148,6 +154,9 @@ impl Accumulator for NumericMoments {
     }
     fn finish(&self) -> Result<Datum> {
         result(self.want, self.count, &self.sum, &self.squares)
+    }
+    fn is_associative(&self) -> bool {
+        true
     }
     fn size(&self) -> usize {
         48 + self.sum.size() + self.squares.size()

@@ -102,7 +102,7 @@ fn gen_salt(ctx: &mut EvalContext<'_>, x: &[Datum]) -> Result<Datum> {
 }
 
 /// Poul-Henning Kamp's scheme `$1$`.
-fn md5_crypt(password: &[u8], setting: &str) -> String {
+fn md5_crypt(password: &[u8], setting: &str) -> Result<String> {
     let rest = setting.trim_start_matches("$1$");
     let salt: String = rest.chars().take_while(|c| *c != '$').take(8).collect();
     let salt_bytes = salt.as_bytes();
@@ -116,6 +116,7 @@ fn md5_crypt(password: &[u8], setting: &str) -> String {
     }
     let mut sum = md5::compute(text).0;
     for round in 0..1000 {
+        crate::cancel::check()?;
         let odd = round % 2 == 1;
         let mut text = if odd { password.to_vec() } else { sum.to_vec() };
         if round % 3 != 0 {
@@ -138,14 +139,14 @@ fn md5_crypt(password: &[u8], setting: &str) -> String {
         put(u32::from(sum[a]) << 16 | u32::from(sum[b]) << 8 | u32::from(sum[c]), 4);
     }
     put(u32::from(sum[11]), 2);
-    out
+    Ok(out)
 }
 
 fn crypt(x: &[Datum]) -> Result<Datum> {
     let (password, setting) = (text(&x[0])?, text(&x[1])?);
     let bad_salt = || SqlError::new(SqlState::INVALID_PARAMETER_VALUE, "invalid salt");
     if setting.starts_with("$1$") {
-        return Ok(txt(md5_crypt(password.as_bytes(), setting)));
+        return Ok(txt(md5_crypt(password.as_bytes(), setting)?));
     }
     let Some(version @ ("$2a$" | "$2b$" | "$2x$" | "$2y$")) = setting.get(..4) else {
         return Err(if setting.len() < 2 { bad_salt() } else { SqlError::unsupported("password hashes of type des") });

@@ -1,5 +1,7 @@
 //! `hstore`
 
+use std::collections::BTreeSet;
+
 use std::sync::Arc;
 
 use crate::error::{Result, SqlError, SqlState};
@@ -84,8 +86,8 @@ pub(in crate::functions) const ENTRIES: &[Entry] = &[
         Ok(one_dimension(DataType::TEXT, values.collect::<Result<_>>()?))
     }),
     s("hstore_slice_to_hstore", |_, x| {
-        let wanted = keys(&x[1])?;
-        Ok(filtered(hstore(&x[0])?, |(k, _)| wanted.contains(&k.as_str())))
+        let wanted = BTreeSet::from_iter(keys(&x[1])?);
+        Ok(filtered(hstore(&x[0])?, |(k, _)| wanted.contains(k.as_str())))
     }),
     s("hstore_concat", |_, x| {
         // The first of several equal keys stays. So the right side, which has priority, comes first.
@@ -102,8 +104,8 @@ pub(in crate::functions) const ENTRIES: &[Entry] = &[
         Ok(filtered(hstore(&x[0])?, |(k, _)| k != gone))
     }),
     s("hstore_delete_array", |_, x| {
-        let gone = keys(&x[1])?;
-        Ok(filtered(hstore(&x[0])?, |(k, _)| !gone.contains(&k.as_str())))
+        let gone = BTreeSet::from_iter(keys(&x[1])?);
+        Ok(filtered(hstore(&x[0])?, |(k, _)| !gone.contains(k.as_str())))
     }),
     s("hstore_delete_hstore", |_, x| {
         let gone = hstore(&x[1])?;

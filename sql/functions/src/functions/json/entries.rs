@@ -1,6 +1,7 @@
 //! The table of this topic.
 
 use super::*;
+use crate::cancel;
 use crate::functions::args::{Entry, boolean, i4, opt, record, s};
 use crate::functions::compare::six;
 use crate::functions::sets::set;
@@ -47,16 +48,16 @@ pub(in crate::functions) const ENTRIES: &[Entry] = &[
     s("jsonb_array_element_text", |_, x| Ok(jsonb(&x[0])?.get_index(i4(&x[1])?.into()).map_or(Datum::Null, as_text))),
     s("jsonb_extract_path", |_, x| Ok(found(jsonb_path(x)?))),
     s("jsonb_extract_path_text", |_, x| Ok(jsonb_path(x)?.map_or(Datum::Null, as_text))),
-    s("jsonb_contains", |_, x| Ok(Datum::Bool(jsonb(&x[0])?.contains(jsonb(&x[1])?)))),
-    s("jsonb_contained", |_, x| Ok(Datum::Bool(jsonb(&x[1])?.contains(jsonb(&x[0])?)))),
+    s("jsonb_contains", |_, x| Ok(Datum::Bool(jsonb(&x[0])?.contains(jsonb(&x[1])?)?))),
+    s("jsonb_contained", |_, x| Ok(Datum::Bool(jsonb(&x[1])?.contains(jsonb(&x[0])?)?))),
     s("jsonb_exists", |_, x| Ok(Datum::Bool(jsonb(&x[0])?.exists(text(&x[1])?)))),
     s("jsonb_exists_any", |_, x| {
-        let j = jsonb(&x[0])?;
-        Ok(Datum::Bool(keys(&x[1])?.iter().any(|k| j.exists(k))))
+        let (j, keys) = (jsonb(&x[0])?, keys(&x[1])?);
+        cancel::catch(|| Datum::Bool(cancel::checked(&keys).any(|k| j.exists(k))))
     }),
     s("jsonb_exists_all", |_, x| {
-        let j = jsonb(&x[0])?;
-        Ok(Datum::Bool(keys(&x[1])?.iter().all(|k| j.exists(k))))
+        let (j, keys) = (jsonb(&x[0])?, keys(&x[1])?);
+        cancel::catch(|| Datum::Bool(cancel::checked(&keys).all(|k| j.exists(k))))
     }),
     s("jsonb_concat", |_, x| Ok(jb(jsonb(&x[0])?.concat(jsonb(&x[1])?)))),
     s("jsonb_delete", |_, x| jsonb(&x[0])?.delete_key(text(&x[1])?).map(jb)),
@@ -67,7 +68,7 @@ pub(in crate::functions) const ENTRIES: &[Entry] = &[
         if jsonb(&x[0])?.is_scalar() {
             return Err(invalid("cannot delete from scalar"));
         }
-        keys(&x[1])?.iter().try_fold((**jsonb(&x[0])?).clone(), |j, k| j.delete_key(k)).map(jb)
+        keys(&x[1])?.iter().try_fold((**jsonb(&x[0])?).clone(), |j, k| cancel::check().and_then(|()| j.delete_key(k))).map(jb)
     }),
     s("jsonb_delete_idx", |_, x| jsonb(&x[0])?.delete_index(i4(&x[1])?.into()).map(jb)),
     s("jsonb_delete_path", |_, x| jsonb(&x[0])?.delete_path(&steps(x, "delete path in")?).map(jb)),

@@ -158,6 +158,7 @@ fn spots<'a>(document: &TsVector, query: &'a TsQuery) -> Vec<Spot<'a>> {
 /// Whether the query holds for a stretch of spots alone.
 fn holds(query: &Query, stretch: &[Spot<'_>]) -> bool {
     query.matches(&mut |term| {
+        cancel::check_or_unwind();
         let at: Vec<u16> = stretch.iter().filter(|s| s.terms.contains(&term)).map(|s| s.place.at).collect();
         if at.is_empty() { Hit::No } else { Hit::At(at) }
     })
@@ -166,9 +167,9 @@ fn holds(query: &Query, stretch: &[Spot<'_>]) -> bool {
 /// The next shortest stretch from `from` on that the query holds for: its first and last spot, and where to look for the one after.
 fn cover(query: &Query, spots: &[Spot<'_>], mut from: usize) -> Result<Option<(usize, usize, usize)>> {
     while from < spots.len() {
-        cancel::check()?;
-        let Some(end) = (from..spots.len()).find(|end| holds(query, &spots[from..=*end])) else { return Ok(None) };
-        let start = (from..=end).rev().find(|start| holds(query, &spots[*start..=end]));
+        let end = cancel::catch(|| (from..spots.len()).find(|end| holds(query, &spots[from..=*end])))?;
+        let Some(end) = end else { return Ok(None) };
+        let start = cancel::catch(|| (from..=end).rev().find(|start| holds(query, &spots[*start..=end])))?;
         if let Some(start) = start {
             return Ok(Some((start, end, start + 1)));
         }

@@ -1,5 +1,7 @@
 //! Functions that change a `tsvector` or take it apart.
 
+use std::collections::BTreeSet;
+
 use super::{made, vector};
 use crate::error::{Result, SqlState};
 use crate::functions::args::{Entry, array, chr, err, invalid, one_dimension, s, text, text_array, txt};
@@ -13,7 +15,7 @@ fn weight(d: &Datum) -> Result<u8> {
 }
 
 /// The lexemes that an array names, without its NULLs.
-fn present_names(d: &Datum) -> Result<Vec<&str>> {
+fn present_names(d: &Datum) -> Result<BTreeSet<&str>> {
     Ok(array(d)?.elements.iter().filter_map(Datum::as_str).collect())
 }
 
@@ -29,9 +31,9 @@ fn names(d: &Datum) -> Result<Vec<&str>> {
     Ok(out)
 }
 
-fn weighted(x: &[Datum], only: Option<&[&str]>) -> Result<Datum> {
+fn weighted(x: &[Datum], only: Option<&BTreeSet<&str>>) -> Result<Datum> {
     let (mut v, weight) = (vector(&x[0])?.clone(), weight(&x[1])?);
-    for lexeme in v.lexemes.iter_mut().filter(|l| only.is_none_or(|only| only.contains(&l.text.as_str()))) {
+    for lexeme in v.lexemes.iter_mut().filter(|l| only.is_none_or(|only| only.contains(l.text.as_str()))) {
         lexeme.places.iter_mut().for_each(|p| p.weight = weight);
     }
     Ok(made(v))
@@ -48,8 +50,8 @@ fn concatenated(a: &TsVector, b: &TsVector) -> TsVector {
     TsVector::of(a.lexemes.iter().cloned().chain(moved).collect())
 }
 
-fn without(v: &TsVector, gone: &[&str]) -> Datum {
-    made(TsVector { lexemes: v.lexemes.iter().filter(|l| !gone.contains(&l.text.as_str())).cloned().collect() })
+fn without(v: &TsVector, gone: &BTreeSet<&str>) -> Datum {
+    made(TsVector { lexemes: v.lexemes.iter().filter(|l| !gone.contains(l.text.as_str())).cloned().collect() })
 }
 
 fn filtered(x: &[Datum]) -> Result<Datum> {
@@ -77,7 +79,7 @@ pub(in crate::functions) const ENTRIES: &[Entry] = &[
     s("tsvector_setweight", |_, x| weighted(x, None)),
     s("tsvector_setweight_by_filter", |_, x| weighted(x, Some(&present_names(&x[2])?))),
     s("tsvector_concat", |_, x| Ok(made(concatenated(vector(&x[0])?, vector(&x[1])?)))),
-    s("tsvector_delete_str", |_, x| Ok(without(vector(&x[0])?, &[text(&x[1])?]))),
+    s("tsvector_delete_str", |_, x| Ok(without(vector(&x[0])?, &[text(&x[1])?].into()))),
     s("tsvector_delete_arr", |_, x| Ok(without(vector(&x[0])?, &present_names(&x[1])?))),
     s("tsvector_filter", |_, x| filtered(x)),
     s("tsvector_to_array", |_, x| Ok(text_array(vector(&x[0])?.lexemes.iter().map(|l| &l.text)))),

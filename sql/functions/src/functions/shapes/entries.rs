@@ -373,14 +373,11 @@ pub(in crate::functions) const PATHS: &[Entry] = &[
     }),
     s("path_inter", |_, x| {
         let ((a_closed, a), (b_closed, b)) = (path(&x[0])?, path(&x[1])?);
-        truth(
-            boxes_overlap(&bounds(a), &bounds(b))
-                && edges(a, a_closed).any(|s| edges(b, b_closed).any(|t| segments_cross(&s, &t).is_some())),
-        )
+        truth(boxes_overlap(&bounds(a), &bounds(b)) && outlines_cross(a, a_closed, b, b_closed)?)
     }),
     s("path_distance", |_, x| {
         let ((a_closed, a), (b_closed, b)) = (path(&x[0])?, path(&x[1])?);
-        Ok(outlines_apart(a, a_closed, b, b_closed).map_or(Datum::Null, Datum::Float8))
+        Ok(outlines_apart(a, a_closed, b, b_closed)?.map_or(Datum::Null, Datum::Float8))
     }),
     s("path_add", |_, x| {
         let ((a_closed, a), (b_closed, b)) = (path(&x[0])?, path(&x[1])?);
@@ -396,13 +393,13 @@ pub(in crate::functions) const PATHS: &[Entry] = &[
 
 pub(in crate::functions) const POLYGONS: &[Entry] = &[
     s("poly_same", |_, x| truth(same_polygon(poly(&x[0])?, poly(&x[1])?))),
-    s("poly_overlap", |_, x| truth(polygons_overlap(poly(&x[0])?, poly(&x[1])?))),
-    s("poly_contain", |_, x| truth(polygon_holds(poly(&x[0])?, poly(&x[1])?))),
-    s("poly_contained", |_, x| truth(polygon_holds(poly(&x[1])?, poly(&x[0])?))),
+    s("poly_overlap", |_, x| truth(polygons_overlap(poly(&x[0])?, poly(&x[1])?)?)),
+    s("poly_contain", |_, x| truth(polygon_holds(poly(&x[0])?, poly(&x[1])?)?)),
+    s("poly_contained", |_, x| truth(polygon_holds(poly(&x[1])?, poly(&x[0])?)?)),
     s("poly_contain_pt", |_, x| truth(inside(pt(&x[1])?, poly(&x[0])?) != 0)),
     s("poly_distance", |_, x| {
         let (a, b) = (poly(&x[0])?, poly(&x[1])?);
-        if polygons_overlap(a, b) { number(0.0) } else { Ok(outlines_apart(a, true, b, true).map_or(Datum::Null, Datum::Float8)) }
+        if polygons_overlap(a, b)? { number(0.0) } else { Ok(outlines_apart(a, true, b, true)?.map_or(Datum::Null, Datum::Float8)) }
     }),
     s("poly_npoints", |_, x| Ok(Datum::Int4(poly(&x[0])?.len() as i32))),
     s("poly_center", |_, x| cast(x, 600)),

@@ -50,7 +50,7 @@ proptest! {
     /// TM1 for documents: whatever contains another value has the terms that are asked for.
     #[test]
     fn what_contains_has_the_terms(document in any_json(), wanted in any_json()) {
-        if document.contains(&wanted) {
+        if document.contains(&wanted).unwrap() {
             let (document, wanted) = (Datum::Jsonb(document.into()), Datum::Jsonb(wanted.into()));
             for class in [TermClass::Json, TermClass::JsonPaths] {
                 prop_assert!(passes(class, &document, Question::Contains, &wanted), "{document:?} @> {wanted:?}");

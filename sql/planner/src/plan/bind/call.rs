@@ -699,18 +699,21 @@ impl Binder<'_> {
         let result = self.window_parts(name, f, args, span);
         self.scopes[level].no_windows = saved;
         let (partition, order, call) = result?;
-        // The same call twice is one column, which DISTINCT and ORDER BY can share.
+        Ok(self.window_column(name, (partition, order, call)))
+    }
+
+    /// The column of a window call. The same call twice is one column, which DISTINCT and ORDER BY can share.
+    pub(super) fn window_column(&mut self, name: &str, (partition, order, call): (Vec<Expr>, Vec<SortKey>, WindowCall)) -> Expr {
         let printed = format!("{partition:?}{order:?}{call:?}");
         let is_same =
             |w: &&PendingWindow| w.call.function == call.function && format!("{:?}{:?}{:?}", w.partition, w.order, w.call) == printed;
-        if let Some(window) =
-            self.scopes[level].windows.iter().find(is_same).filter(|_| !call.args.iter().chain(&call.filter).any(volatile))
-        {
-            return Ok(self.column_expr(window.col));
+        let is_repeatable = !call.args.iter().chain(&call.filter).any(volatile);
+        if let Some(col) = self.top().windows.iter().find(is_same).filter(|_| is_repeatable).map(|window| window.col) {
+            return self.column_expr(col);
         }
-        let id = self.column(name, call.ty, -1);
-        self.scopes[level].windows.push(PendingWindow { col: id, partition, order, call });
-        Ok(self.column_expr(id))
+        let col = self.column(name, call.ty, -1);
+        self.top().windows.push(PendingWindow { col, partition, order, call });
+        self.column_expr(col)
     }
 
     fn window_parts(

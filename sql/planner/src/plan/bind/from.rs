@@ -605,8 +605,10 @@ impl Binder<'_> {
         let place = self.asked.relation(relation.id, need);
         let around = self.asked.in_name_of(reader_of(relation));
         let site = std::mem::take(&mut self.site);
+        // The view's own query was within the limit of nesting, and `MAX_VIEW_DEPTH` bounds the chain.
+        let depth = std::mem::take(&mut self.expr_depth);
         let result = self.among_casts(|binder| binder.query(query));
-        self.site = site;
+        (self.site, self.expr_depth) = (site, depth);
         self.asked.in_name_of(around);
         self.view_depth -= 1;
         self.source = source;

@@ -85,6 +85,7 @@ mod scope;
 mod search;
 mod select;
 mod set_neighbors;
+mod set_operation;
 mod sort_operator;
 mod special;
 mod sql_json;
@@ -136,7 +137,7 @@ pub use whole_row::row_null_test;
 /// Expression nesting above which a statement is refused: what the recursive walks over bound trees can take on any thread.
 const MAX_EXPR_DEPTH: usize = 1200;
 /// Views within views.
-pub const MAX_VIEW_DEPTH: usize = 64;
+pub const MAX_VIEW_DEPTH: usize = 500;
 /// References to views in one statement, those inside views included. Each is bound by itself, so views that read views multiply.
 const MAX_VIEW_REFERENCES: usize = 4096;
 /// Columns in one select list (PostgreSQL's limit).

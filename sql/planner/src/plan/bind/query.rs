@@ -1,4 +1,4 @@
-//! Queries: WITH, set operations, VALUES, ORDER BY, LIMIT, locking clauses.
+//! Queries: WITH, VALUES, ORDER BY, LIMIT, locking clauses.
 
 use std::ops::ControlFlow;
 
@@ -15,7 +15,7 @@ use crate::grammar::walk;
 use crate::plan::Command;
 use crate::plan::expr::Expr;
 use crate::plan::logical::*;
-use crate::plan::node::{SetOpKind, SortKey};
+use crate::plan::node::SortKey;
 use crate::plan::optimize::limits::CteDepths;
 use crate::types::casts::CastContext;
 use crate::types::{DataType, Datum};
@@ -179,11 +179,11 @@ impl Binder<'_> {
                 let (rel, output) = self.query_as(inner, true)?;
                 self.finish_tail(rel, output, tail)
             }
-            SetExpr::SetOperation { left, op, set_quantifier, right } => {
+            SetExpr::SetOperation { op, set_quantifier, .. } => {
                 if let Some(clause) = tail.locks.first() {
                     return clause.not_allowed_with("UNION/INTERSECT/EXCEPT");
                 }
-                let (rel, output) = self.set_operation(left, *op, *set_quantifier, right, body.span())?;
+                let (rel, output) = self.set_operation(body, *op, *set_quantifier)?;
                 self.finish_tail(rel, output, tail)
             }
             SetExpr::Values(values) => {
@@ -266,65 +266,6 @@ impl Binder<'_> {
             }
             _ => Ok(None),
         }
-    }
-
-    fn set_operation(
-        &mut self,
-        left: &SetExpr,
-        op: SetOperator,
-        quantifier: SetQuantifier,
-        right: &SetExpr,
-        span: Span,
-    ) -> Result<(Rel, Output)> {
-        let (kind, name) = match op {
-            SetOperator::Union => (SetOpKind::Union, "UNION"),
-            SetOperator::Intersect => (SetOpKind::Intersect, "INTERSECT"),
-            SetOperator::Except => (SetOpKind::Except, "EXCEPT"),
-            SetOperator::Minus => return self.unsupported(span, "MINUS"),
-        };
-        let all = quantifier == SetQuantifier::All;
-        let (mut lrel, lout) = self.operand(left)?;
-        let (mut rrel, rout) = self.operand(right)?;
-        if lout.len() != rout.len() {
-            return self.fail(right.span(), SqlState::SYNTAX_ERROR, format!("each {name} query must have the same number of columns"));
-        }
-        let (mut lcols, mut rcols, mut cols, mut output) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
-        let (mut ltypes, mut rtypes) = (Vec::new(), Vec::new());
-        for ((l, column), (r, _)) in lout.iter().zip(&rout) {
-            let ty = select_common_type(&[self.cols[*l].ty, self.cols[*r].ty], name).map_err(|e| self.at(right.span(), e))?;
-            let typmod = if self.cols[*l].typmod == self.cols[*r].typmod && self.cols[*l].ty == self.cols[*r].ty {
-                self.cols[*l].typmod
-            } else {
-                -1
-            };
-            if !all && ty == DataType::JSON {
-                return self.fail(right.span(), SqlState::UNDEFINED_FUNCTION, "could not identify an equality operator for type json");
-            }
-            ltypes.push((*l, ty));
-            rtypes.push((*r, ty));
-            let id = self.column(column.clone(), ty, typmod);
-            if let Some(fields) = self.records.get(l).filter(|fields| self.records.get(r).is_some_and(|right| same_types(fields, right))) {
-                self.records.insert(id, fields.clone());
-            }
-            cols.push(id);
-            output.push((id, column.clone()));
-        }
-        (lrel, lcols) = self.retype(lrel, &ltypes, lcols)?;
-        (rrel, rcols) = self.retype(rrel, &rtypes, rcols)?;
-        let rel = Rel::SetOp { kind, all, cols, left: Box::new(lrel), left_cols: lcols, right: Box::new(rrel), right_cols: rcols };
-        Ok((rel, output))
-    }
-
-    fn operand(&mut self, body: &SetExpr) -> Result<(Rel, Output)> {
-        // A chain of set operations nests to the left as deep as it is long.
-        self.expr_depth += 1;
-        let result = if self.expr_depth > super::MAX_EXPR_DEPTH * 2 {
-            Err(crate::front::too_deep())
-        } else {
-            stacker::maybe_grow(512 << 10, 8 << 20, || self.body(body, Tail::default(), false))
-        };
-        self.expr_depth -= 1;
-        result
     }
 
     /// Gives output columns the types asked for: untyped literals are read as them in place, others are cast on top.
@@ -598,10 +539,6 @@ impl Binder<'_> {
     fn record_columns(&self, output: &[(ColId, String)]) -> Vec<(usize, RecordFields)> {
         output.iter().enumerate().filter_map(|(at, (id, _))| Some((at, self.records.get(id)?.clone()))).collect()
     }
-}
-
-fn same_types(a: &RecordFields, b: &RecordFields) -> bool {
-    a.iter().map(|field| field.1).eq(b.iter().map(|field| field.1))
 }
 
 /// Whether a query reads the relation `name` of the scope around it.

@@ -215,7 +215,7 @@ impl Binder<'_> {
         id
     }
 
-    /// A user's aggregate. `array_agg` collects the argument rows of the group, and a call folds them.
+    /// A user's aggregate. `array_agg` collects the argument rows of the group, and a call folds them. A window calls the aggregate itself.
     pub(super) fn user_aggregate(&mut self, candidates: &Candidates, f: &ast::Function, args: &Args<'_>, span: Span) -> Result<Expr> {
         if args.names.iter().any(Option::is_some) {
             return self.fail(span, SqlState::FEATURE_NOT_SUPPORTED, "aggregates cannot use named arguments");
@@ -223,6 +223,7 @@ impl Binder<'_> {
         if args.variadic || !f.within_group.is_empty() {
             return self.unsupported(span, "VARIADIC or WITHIN GROUP with a user-defined aggregate");
         }
+        let windows_before = self.scopes.last().map_or(0, |scope| scope.windows.len());
         let rows = self.function(&collecting_call(f, args))?;
         let given =
             Given { types: self.collected_types(&rows).ok_or_else(|| SqlError::internal("no rows to fold"))?, names: &[], variadic: false };
@@ -250,7 +251,17 @@ impl Binder<'_> {
         self.has_case |= given.types.iter().any(|ty| ty.is_collatable());
         self.record_routine(span, found.routine.id);
         let function = routine::function(Volatility::Stable, false);
-        Ok(Expr::ExecutorCall { function, ty: callee.returns, args: vec![callee.to_expr(), rows] })
+        if f.over.is_none() {
+            return Ok(Expr::ExecutorCall { function, ty: callee.returns, args: vec![callee.to_expr(), rows] });
+        }
+        let windows = &mut self.scope()?.windows;
+        let position = windows.iter().position(|window| matches!(rows, Expr::Column { ordinal, .. } if ordinal == window.col));
+        let position = position.ok_or_else(|| SqlError::internal("no window to fold"))?;
+        // An earlier call may use the same collected rows.
+        let mut window = if position < windows_before { windows[position].clone() } else { windows.remove(position) };
+        window.call.args.insert(0, callee.to_expr());
+        (window.call.function, window.call.ty) = (function, callee.returns);
+        Ok(self.window_column(&callee.name, (window.partition, window.order, window.call)))
     }
 
     /// The types of the fields of the rows that an aggregate or window column collects.

@@ -36,7 +36,7 @@ pub fn columns_read_by(cx: &PlanContext<'_>, routine: &Routine) -> Result<Vec<(O
     let queries = match &routine.body {
         Body::Return(query) => std::slice::from_ref(query),
         Body::Atomic(queries) => &queries[..],
-        Body::Source(_) | Body::Aggregate(_) => &[],
+        Body::Source(_) | Body::Aggregate(_) | Body::MovingAggregate { .. } => &[],
     };
     let mut read = BTreeSet::new();
     for query in queries {

@@ -8,7 +8,7 @@ use rustc_hash::FxHashMap;
 use super::{Pass, is_collatable, is_row, scalar_type};
 use crate::catalog::collation::{Order, order};
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
-use crate::catalog::routine::{Aggregate, Body};
+use crate::catalog::routine::Aggregate;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::JSON_RECORDS;
 use crate::functions::collation::COLLATED;
@@ -228,10 +228,7 @@ impl<'a> Pass<'a> {
 
     /// The user's aggregate whose rows a call folds, if it does.
     pub(super) fn user_aggregate(&self, function: FunctionRef, args: &[Expr]) -> Option<&Aggregate> {
-        match &self.cx.catalog.routine(Callee::of_call(function, args)?.routine)?.body {
-            Body::Aggregate(aggregate) => Some(aggregate),
-            _ => None,
-        }
+        self.cx.catalog.routine(Callee::of_call(function, args)?.routine)?.body.aggregate()
     }
 
     /// The collation of the arguments of a user's routine. Those of an aggregate are the fields of the collected rows.
@@ -378,7 +375,10 @@ impl<'a> Pass<'a> {
                 a.groups.iter().for_each(|(id, e)| self.note(*id, self.of(e)));
                 a.calls.iter().for_each(|(id, call)| self.note_call(*id, self.of_all(&call.args)));
             }
-            Rel::Window { calls, .. } => calls.iter().for_each(|(id, call)| self.note_call(*id, self.of_all(&call.args))),
+            Rel::Window { calls, .. } => calls.iter().for_each(|(id, call)| {
+                let collated = call.as_routine_call().map_or_else(|| self.of_all(&call.args), |call| self.of(&call));
+                self.note_call(*id, collated);
+            }),
             Rel::SetOp { cols, left, left_cols, right, right_cols, .. } => {
                 for (id, (l, r)) in cols.iter().zip(left_cols.iter().zip(right_cols)) {
                     self.note(*id, self.of_operand(left, *l).or(self.of_operand(right, *r)));

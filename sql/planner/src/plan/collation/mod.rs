@@ -200,6 +200,10 @@ impl Pass<'_> {
                 self.equality_keys(partition)?;
                 self.keys(order)?;
                 for (id, call) in calls {
+                    if let Some(routine_call) = call.as_routine_call() {
+                        self.compares_by(&routine_call)?;
+                        self.pass_to_routine(call.function, &mut call.args);
+                    }
                     let collated = self.of_all(&call.args);
                     self.all(&mut call.args)?;
                     self.all(&mut call.filter)?;

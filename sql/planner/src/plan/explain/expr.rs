@@ -77,24 +77,22 @@ impl Printer<'_> {
     pub fn range(&self, r: &IndexRange, keys: &[&str], left: &[String]) -> String {
         let mut parts = Vec::new();
         let key = |n: usize| keys.get(n).copied().unwrap_or("?");
+        let value = |n: usize, e: &Expr| if r.is_list(n) { format!("ANY ({})", self.expr(e, left)) } else { self.expr(e, left) };
         for (n, e) in r.equal.iter().enumerate() {
             let column = key(n);
-            parts.push(if r.null_equal.contains(&n) {
-                format!("({column} IS NULL)")
-            } else if r.any && n + 1 == r.equal.len() {
-                format!("({column} = ANY ({}))", self.expr(e, left))
-            } else {
-                format!("({column} = {})", self.expr(e, left))
-            });
+            parts.push(if r.null_equal.contains(&n) { format!("({column} IS NULL)") } else { format!("({column} = {})", value(n, e)) });
         }
         let next = key(r.equal.len());
         if let Some((e, inclusive)) = &r.lower {
-            parts.push(format!("({next} {} {})", if *inclusive { ">=" } else { ">" }, self.expr(e, left)));
+            parts.push(format!("({next} {} {})", if *inclusive { ">=" } else { ">" }, value(r.equal.len(), e)));
         }
         if let Some((e, inclusive)) = &r.upper {
-            parts.push(format!("({next} {} {})", if *inclusive { "<=" } else { "<" }, self.expr(e, left)));
+            parts.push(format!("({next} {} {})", if *inclusive { "<=" } else { "<" }, value(r.equal.len(), e)));
         }
-        parts.join(" AND ")
+        match r.lists_from.filter(|first| parts.len() > first + 1).map(|first| parts.split_off(first)) {
+            Some(lists) => parts.into_iter().chain([format!("PAIRWISE ({})", lists.join(" AND "))]).collect::<Vec<_>>().join(" AND "),
+            None => parts.join(" AND "),
+        }
     }
 
     fn constant(&self, value: &Datum, ty: DataType) -> String {

@@ -357,7 +357,7 @@ fn scan_entry(scan: &Scan, p: &Printer<'_>, left: &[String]) -> (String, Vec<(St
         optional(&mut properties, "Filter", not_searched(scan).as_ref(), p, &own);
     } else if let Some(index) = index {
         let names: Vec<String> = index.stored_keys().iter().filter_map(|k| table.column(k.column)).map(|c| column_text(table, c)).collect();
-        let without = usize::from(numbered || matches!(scan.extent, Extent::Under));
+        let without = usize::from(numbered || matches!(scan.extent, Extent::Under(_)));
         let keys: Vec<&str> = names[without..].iter().map(String::as_str).collect();
         let mut bounds: Vec<String> = ranges.iter().map(|r| p.range(r, &keys, left)).collect();
         bounds.dedup();
@@ -368,7 +368,7 @@ fn scan_entry(scan: &Scan, p: &Printer<'_>, left: &[String]) -> (String, Vec<(St
         }
         match scan.extent {
             Extent::Firsts(columns) => properties.push(("First of Each".to_owned(), names[..columns].join(", "))),
-            Extent::Under => properties.push(("Under Each".to_owned(), names[0].clone())),
+            Extent::Under(_) => properties.push(("Under Each".to_owned(), names[0].clone())),
             Extent::Whole | Extent::Top(_) | Extent::Best(_) => {}
         }
     }
@@ -391,7 +391,7 @@ fn scan_entry(scan: &Scan, p: &Printer<'_>, left: &[String]) -> (String, Vec<(St
             }
             properties.push(("Limit of Each Row".to_owned(), p.expr(&best.most, &[])));
         }
-        Extent::Whole | Extent::Firsts(_) | Extent::Under => {}
+        Extent::Whole | Extent::Firsts(_) | Extent::Under(_) => {}
     }
     if let Some(aggregate) = &scan.aggregate {
         let calls: Vec<String> = aggregate.calls.iter().map(|c| p.aggregate(c, &own)).collect();
@@ -412,7 +412,7 @@ fn within_each(ranges: &[IndexRange]) -> Vec<IndexRange> {
     for range in ranges.iter().filter(|r| r.equal.len() > 1 || r.equal.len() == 1 && (r.lower.is_some() || r.upper.is_some())) {
         let mut within = range.clone();
         within.equal.remove(0);
-        within.null_equal.iter_mut().for_each(|at| *at -= 1);
+        within.null_equal.iter_mut().chain(&mut within.lists_from).for_each(|at| *at = at.saturating_sub(1));
         out.push(within);
     }
     out
@@ -509,10 +509,11 @@ fn describe_node<'p>(plan: &'p Plan, p: &Printer<'_>) -> Entry<'p> {
             if !order.is_empty() {
                 properties.push(("Order By".into(), p.keys(order, &own)));
             }
-            properties.push((
-                "Functions".into(),
-                calls.iter().map(|c| format!("{}({})", c.function.0.name, p.list(&c.args, &own))).collect::<Vec<_>>().join(", "),
-            ));
+            let shown = |call: &super::node::WindowCall| match call.as_routine_call() {
+                Some(call) => p.expr(&call, &own),
+                None => format!("{}({})", call.function.0.name, p.list(&call.args, &own)),
+            };
+            properties.push(("Functions".into(), calls.iter().map(shown).collect::<Vec<_>>().join(", ")));
             one("WindowAgg", properties, input)
         }
         Node::HashJoin { left, right, kind, left_keys, right_keys, residual } => {

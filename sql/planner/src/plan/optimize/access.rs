@@ -2,10 +2,11 @@
 //!
 //! An index can use a condition that compares one column with a value to which no column of this table contributes ([`Sarg`]): a constant, a parameter, a
 //! column of an enclosing query, or, for a lookup join, a column of the left side. The leading key columns take equalities, the last of them possibly a
-//! list, and the next column takes a range. Conditions that the index answers exactly are dropped from the filter. For inverted indexes see [`terms`].
+//! list, and the next column takes a range. An OR of like branches gives lists for several of them ([`Alternatives`]). Conditions that the index answers exactly are dropped from the filter. For inverted indexes see [`terms`].
 
 use std::sync::Arc;
 
+use super::alternatives::{Alternatives, Branch, KeyTests};
 use super::collated::{FOLDED_COLUMN, compared_text, folded_text, prefix_bounds, sorted_text};
 use super::cost;
 use super::estimate::Estimates;
@@ -85,6 +86,20 @@ impl Sarg {
     }
 }
 
+/// What the conditions of a request say about the columns of its table.
+pub(super) struct Sargs {
+    single: Vec<Sarg>,
+    alternatives: Vec<Alternatives>,
+}
+
+impl std::ops::Deref for Sargs {
+    type Target = [Sarg];
+
+    fn deref(&self) -> &[Sarg] {
+        &self.single
+    }
+}
+
 /// Bounds over logical expressions; becomes a `node::IndexRange`.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Range {
@@ -92,7 +107,19 @@ pub(super) struct Range {
     pub lower: Option<(Expr, bool)>,
     pub upper: Option<(Expr, bool)>,
     pub null_equal: Vec<usize>,
-    pub any: bool,
+    pub lists_from: Option<usize>,
+}
+
+impl Range {
+    /// The first of its arrays.
+    pub fn first_list(&self) -> Option<&Expr> {
+        self.equal.iter().chain(self.lower.iter().chain(&self.upper).map(|bound| &bound.0)).nth(self.lists_from?)
+    }
+
+    /// Whether one of its equalities has a list. Spans that differ only in their bounds are read in the order of the index.
+    fn has_equal_list(&self) -> bool {
+        self.lists_from.is_some_and(|first| first < self.equal.len())
+    }
 }
 
 /// A way to read a table.
@@ -123,7 +150,7 @@ pub(super) struct Path {
     /// Rows come in the wanted order within each stretch, and of each as many are read as will be taken altogether.
     pub tops: bool,
     /// The range is of the keys behind the first, and is looked for under each value of that.
-    pub under: bool,
+    pub under: Option<usize>,
     /// The wanted order needs a merge of the buckets.
     pub merges_buckets: bool,
 }
@@ -146,7 +173,7 @@ impl Path {
             order: vec![],
             search: Some(search),
             tops: false,
-            under: false,
+            under: None,
             merges_buckets: false,
         }
     }
@@ -246,6 +273,11 @@ impl<'a> Own<'a> {
         Own { request, table, columns, expressions }
     }
 
+    /// A row may have changed by the time it is locked, and its expressions are not stored: their conditions are checked again.
+    fn is_rechecked(&self, sarg: &Sarg) -> bool {
+        self.request.whole_row && self.expressions.iter().any(|(column, _)| *column == sarg.column & !FOLDED_COLUMN)
+    }
+
     /// A column of this table, looking through relabellings that keep the order of keys; or the one that stands for an expression.
     pub fn column(&self, e: &Expr) -> Option<(u32, DataType)> {
         let of_index = || self.expressions.iter().find(|(_, key)| same(key, e)).map(|(column, key)| (*column, key.ty()));
@@ -271,17 +303,37 @@ fn over_request(request: &Request<'_>, mut expr: Expr) -> Expr {
     expr
 }
 
-pub(super) fn sargs(request: &Request<'_>, table: &TableDescriptor) -> Vec<Sarg> {
+pub(super) fn sargs(request: &Request<'_>, table: &TableDescriptor) -> Sargs {
     let own = Own::new(request, table);
-    let mut out = Vec::new();
+    let (mut single, mut alternatives) = (Vec::new(), Vec::new());
     for (n, pred) in request.preds.iter().enumerate() {
-        analyse(&own, pred, n, &mut out);
-        out.extend(of_folded_key(&own, pred, n));
+        let before = single.len();
+        analyse(&own, pred, n, &mut single);
+        let is_answered = single[before..].iter().any(|s| s.exact);
+        if let (Expr::Or(branches), false) = (pred, is_answered) {
+            let branches: Vec<Branch> = branches.iter().map(|branch| analyse_branch(&own, branch, n)).collect();
+            if let Some(found) = Alternatives::of(table, n, &branches) {
+                let list = |(column, array)| Sarg { exact: false, ..Sarg::exact(column, Test::In(array), n) };
+                single.extend(found.lists(request, table).map(list));
+                alternatives.push(found);
+            }
+        }
+        single.extend(of_folded_key(&own, pred, n));
     }
-    // A row may have changed by the time it is locked, and its expressions are not stored: their conditions are looked at again.
-    let computed = |s: &Sarg| own.expressions.iter().any(|(column, _)| *column == s.column & !FOLDED_COLUMN);
-    out.iter_mut().filter(|s| request.whole_row && computed(s)).for_each(|s| s.exact = false);
-    out
+    single.iter_mut().filter(|s| own.is_rechecked(s)).for_each(|s| s.exact = false);
+    Sargs { single, alternatives }
+}
+
+fn analyse_branch(own: &Own<'_>, branch: &Expr, n: usize) -> Branch {
+    let mut parts = Vec::new();
+    conjuncts(branch.clone(), &mut parts);
+    let mut found = Branch { sargs: Vec::new(), is_exact: true };
+    for part in &parts {
+        let before = found.sargs.len();
+        analyse(own, part, n, &mut found.sargs);
+        found.is_exact &= matches!(&found.sargs[before..], [sarg] if sarg.exact && !own.is_rechecked(sarg));
+    }
+    found
 }
 
 /// `=` or `IN` under a nondeterministic collation. The bound is a sort key, or an array of them.
@@ -538,12 +590,25 @@ fn share_of(estimates: &Estimates<'_>, table: Oid, column: u32, value: Option<&E
     }
 }
 
+/// The share of rows within the spans of an OR.
+fn share_of_alternatives(estimates: &Estimates<'_>, table: Oid, tests: &KeyTests<'_>) -> f64 {
+    let equal: Vec<(u32, f64)> = tests.equal_columns().map(|column| (column, share_of(estimates, table, column, None))).collect();
+    let spans = tests.bounds_of_branches().map_or(tests.of.count as f64, |(column, bounds)| {
+        let share = |(lower, upper): (Option<_>, Option<_>)| {
+            let guess = if lower.is_some() && upper.is_some() { EQUAL } else { ONE_SIDE };
+            within(estimates, table, column, lower.as_ref(), upper.as_ref()).unwrap_or(guess)
+        };
+        bounds.map(share).sum()
+    });
+    (of_prefix(estimates, table, &equal) * spans).min(1.0)
+}
+
 /// The way through an index by the values of its leading keys.
 pub(super) fn path(
     request: &Request<'_>,
     table: &TableDescriptor,
     index: &IndexDescriptor,
-    sargs: &[Sarg],
+    sargs: &Sargs,
     partitions: &Partitions,
     answered: &[usize],
 ) -> Path {
@@ -590,11 +655,25 @@ pub(super) fn path(
             }
             continue;
         }
-        if let Some(s) = sargs.iter().filter(on).find(|s| matches!(s.test, Test::In(_)))
+        // Buckets are merged in order only with one span in each.
+        let takes_bounds = |at: usize| locale_of(index, keys, at).is_none() && buckets_read(index, &range) <= 1.0;
+        let next_keys =
+            || (at..keys.len()).take_while(|at| folding_of(index, keys, *at).is_none()).map(|at| (keys[at].column, takes_bounds(at)));
+        let list = sargs.iter().filter(on).filter(|s| matches!(s.test, Test::In(_))).min_by_key(|s| !s.exact);
+        let is_better = |tests: &KeyTests<'_>| list.is_none() || tests.equal_columns().next().is_some();
+        if let Some(tests) = sargs.alternatives.iter().filter_map(|or| or.for_keys(next_keys())).find(is_better) {
+            tests.add_to(&mut range, request, table);
+            lists = tests.of.count as f64;
+            share *= share_of_alternatives(&estimates, of, &tests);
+            touched.push(tests.of.pred);
+            used.extend(tests.are_exact().then_some(tests.of.pred));
+            break;
+        }
+        if let Some(s) = list
             && let Test::In(array) = &s.test
         {
+            range.lists_from = Some(range.equal.len());
             range.equal.push(array.clone());
-            range.any = true;
             lists = cost::array_length(array);
             share *= match (estimates.value(array).filter(|_| s.column == key.column), estimates.column(of, key.column)) {
                 (Some(Datum::Array(values)), Some(known)) => values.elements.iter().map(|value| known.equal(value)).sum::<f64>().min(1.0),
@@ -684,9 +763,10 @@ pub(super) fn path(
     // Long stretches are read in columns, if they are read as a whole, and what is asked of their rows can be asked there.
     let is_whole = !reverse && (request.limit.is_none() || !ordered && !tops && !request.want.is_empty());
     let in_columns = covering && filters_there && is_whole && request.table.lock.is_none() && read >= cost::COLUMNS_FROM;
+    let tests = cost::conditions(rest.iter().copied());
     let (entries, conditions) = match in_columns {
-        true => (cost::columns(read), read * cost::COLUMN_CONDITION * rest.len() as f64),
-        false => (read * cost::ENTRY, read * cost::CONDITION * rest.len() as f64),
+        true => (cost::columns(read), read * cost::COLUMN_CONDITION * tests),
+        false => (read * cost::ENTRY, read * cost::CONDITION * tests),
     };
     let mut total = cost::ROUND + entries + (stretches - 1.0) * cost::LOOKUP + conditions;
     if !primary {
@@ -701,7 +781,7 @@ pub(super) fn path(
     if !request.want.is_empty() && !ordered {
         total += cost::sort(passing);
     }
-    let own_order = if range.any || !in_order(index, keys, &range, partitions) {
+    let own_order = if range.has_equal_list() || !in_order(index, keys, &range, partitions) {
         Vec::new()
     } else {
         let col = |id: u32| request.table.cols.iter().find(|c| c.1 == id).map(|c| c.0);
@@ -732,7 +812,7 @@ pub(super) fn path(
         order: own_order,
         search: None,
         tops,
-        under: false,
+        under: None,
         merges_buckets,
     }
 }
@@ -802,7 +882,7 @@ fn order(
     let fixed: Vec<u32> = own[..range.equal.len()]
         .iter()
         .enumerate()
-        .filter(|(n, _)| partitions.is_none() || !(range.any && n + 1 == range.equal.len()))
+        .filter(|(n, _)| partitions.is_none() || range.lists_from.is_none_or(|first| *n < first))
         .filter(|(n, _)| folding_of(index, own, *n).is_none())
         .map(|(_, k)| k.column)
         .collect();
@@ -814,7 +894,7 @@ fn order(
         Expr::Array { elements, nested: false, .. } => elements.len() == 1,
         _ => false,
     };
-    let many = partitions.is_some() && range.any && !range.equal.last().is_some_and(is_single);
+    let many = partitions.is_some() && range.has_equal_list() && !range.equal.last().is_some_and(is_single);
     for want in request.want {
         let Some(id) = id_of(want.col) else { return (false, false) };
         if fixed.contains(&id) {

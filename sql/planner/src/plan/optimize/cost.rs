@@ -35,12 +35,22 @@ const BUILD: f64 = 0.003;
 const PROBE: f64 = 0.0015;
 /// Evaluating one condition.
 pub(super) const CONDITION: f64 = 0.0025;
+/// Branches of an OR that cost as much as one condition.
+const BRANCHES_PER_CONDITION: usize = 2;
 /// Such a share of its rows a scan in the wanted order may read in vain, before the first that passes its filter.
 pub(super) const UNEVEN: f64 = 0.04;
 /// Comparing a row with the last of the best ones so far.
 const TOP_ROW: f64 = 0.003;
 /// Reading one element of a vector and adding it to a distance.
 const ELEMENT: f64 = 0.00005;
+
+/// The conditions that a row is tested with. A long OR counts by its branches.
+pub(super) fn conditions<'a>(preds: impl IntoIterator<Item = &'a Expr>) -> f64 {
+    preds
+        .into_iter()
+        .map(|pred| if let Expr::Or(branches) = pred { (branches.len() / BRANCHES_PER_CONDITION).max(1) } else { 1 })
+        .sum::<usize>() as f64
+}
 
 /// The distance of one stored vector.
 pub(super) fn distance(dimensions: usize) -> f64 {

@@ -12,8 +12,8 @@ use crate::plan::logical::*;
 use crate::plan::node::*;
 use crate::types::DataType;
 
-/// Ends of indexes that are looked at one by one.
-const EXTREMES_MAX: usize = 8;
+/// Ends of indexes that are read one by one. Each adds a level to the plan.
+const EXTREMES_MAX: usize = 128;
 
 impl Lowerer<'_> {
     pub(super) fn aggregate(&mut self, a: &AggregateRel, need: &ColSet) -> Result<Phys> {

@@ -5,9 +5,13 @@
 //!     keys by the one index ─┐                          keys by the one index ─┐
 //!                            ├─ each once ─┐                                   ├─ those in both ─┐
 //!     keys by the other ─────┘             │            keys by the other ─────┘                 │
-//!                                          └─▶ rows by their keys ─▶ all conditions ◀────────────┘
+//!                                          └─▶ rows by their keys ─▶ other conditions ◀──────────┘
 //! ```
-//! The plan is built from ordinary nodes: index scans, UNION, and joins on the primary key.
+//! The plan is built from ordinary nodes: index scans, UNION, and joins on the primary key. Branches of one shape share a scan.
+
+use std::collections::BTreeMap;
+
+use itertools::Itertools;
 
 use super::access::Path;
 use super::cost;
@@ -20,8 +24,8 @@ use crate::plan::logical::*;
 use crate::plan::node::{JoinKind, SetOpKind};
 use crate::types::DataType;
 
-/// Branches of an OR that are looked up one by one.
-const BRANCHES_MAX: usize = 16;
+/// Planning steps that each scan of a union may take, beyond those of the statement's own nodes.
+const STEPS_PER_SCAN: usize = 8;
 /// Several indexes must be this many times cheaper than the best single access path.
 const INDEX_UNION_SPEEDUP_MIN: f64 = 1.5;
 
@@ -44,33 +48,49 @@ impl Lowerer<'_> {
 
     fn by_branches(&mut self, t: &TableRel, single: &Path, key: &[ColId], need: &ColSet) -> Result<Option<Phys>> {
         let wanted: ColSet = key.iter().copied().collect();
-        for branches in t.filter.iter().filter_map(|p| if let Expr::Or(branches) = p { Some(branches) } else { None }) {
-            if branches.len() > BRANCHES_MAX {
+        for (position, condition) in t.filter.iter().enumerate() {
+            let Expr::Or(branches) = condition else { continue };
+            let Some(scans) = self.scans_of_branches(t, branches, &wanted) else { continue };
+            let cost_of = |(_, path): &(Vec<Expr>, Path)| path.cost + path.rows * (cost::FETCH + 4.0 * cost::ROW);
+            if (2.0 * cost::ROUND + scans.iter().map(cost_of).sum::<f64>()) * INDEX_UNION_SPEEDUP_MIN > single.cost {
                 continue;
             }
-            let (mut total, mut rows) = (2.0 * cost::ROUND, 0.0);
-            let mut all = true;
-            for branch in branches {
-                let mut parts = Vec::new();
-                conjuncts(branch.clone(), &mut parts);
-                match self.path(t, &parts, &wanted, &[], None) {
-                    Some((path, _)) if path.range.is_some() && path.search.is_none() => {
-                        total += path.cost;
-                        rows += path.rows;
-                    }
-                    _ => all = false,
-                }
-            }
-            if !all || (total + rows * (cost::FETCH + 4.0 * cost::ROW)) * INDEX_UNION_SPEEDUP_MIN > single.cost {
-                continue;
-            }
-            let (keys, cols) = self.keys_of_any(t, branches, key);
-            let found = self.rows_of(t, (keys, cols), key, need)?;
+            self.steps_left += scans.len() * STEPS_PER_SCAN;
+            let (keys, cols) = self.keys_of_any(t, scans.into_iter().map(|(filter, _)| filter).collect(), key);
+            // The scans have tested the OR. Testing it again would take each row through all branches.
+            let mut rest = t.clone();
+            rest.filter.remove(position);
+            let found = self.rows_of(&rest, (keys, cols), key, need)?;
             if let Some(found) = found.filter(|found| found.plan.cost * INDEX_UNION_SPEEDUP_MIN < single.cost) {
                 return Ok(Some(found));
             }
         }
         Ok(None)
+    }
+
+    /// The conditions and the path of each scan that an OR takes. `None` if no index serves one of its branches.
+    fn scans_of_branches(&self, t: &TableRel, branches: &[Expr], wanted: &ColSet) -> Option<Vec<(Vec<Expr>, Path)>> {
+        let scan = |condition: Expr| {
+            let mut filter = Vec::new();
+            conjuncts(condition, &mut filter);
+            let (path, _) = self.path(t, &filter, wanted, &[], None)?;
+            (path.range.is_some() && path.search.is_none()).then_some((filter, path))
+        };
+        let (mut groups, mut positions) = (Vec::<Vec<Expr>>::new(), BTreeMap::new());
+        for branch in branches {
+            let position = *positions.entry(shape(branch)).or_insert(groups.len());
+            groups.resize_with(groups.len().max(position + 1), Vec::new);
+            groups[position].push(branch.clone());
+        }
+        let mut scans = Vec::new();
+        for group in groups {
+            let together = (group.len() > 1).then(|| scan(Expr::Or(group.clone()))).flatten();
+            match together.filter(|(_, path)| path.range.as_ref().is_some_and(|range| range.lists_from.is_some())) {
+                Some(together) => scans.push(together),
+                None => scans.extend(group.into_iter().map(scan).collect::<Option<Vec<_>>>()?),
+            }
+        }
+        Some(scans)
     }
 
     /// Rows that pass conditions on two columns with an index each, if either of them alone leaves many.
@@ -134,24 +154,14 @@ impl Lowerer<'_> {
         (Rel::Table(Box::new(TableRel { cols: cols.clone(), filter, ..t.clone() })), own)
     }
 
-    /// The primary keys of all rows that pass one of the branches, each once.
-    fn keys_of_any(&mut self, t: &TableRel, branches: &[Expr], key: &[ColId]) -> (Rel, Vec<ColId>) {
-        let mut all: Option<(Rel, Vec<ColId>)> = None;
-        for branch in branches {
-            let mut filter = Vec::new();
-            conjuncts(branch.clone(), &mut filter);
-            let (table, own) = self.keys_of(t, filter, key);
-            all = Some(match all {
-                None => (table, own),
-                Some((left, left_cols)) => {
-                    let cols: Vec<ColId> = own.iter().map(|c| self.copied(*c)).collect();
-                    let (left, right) = (Box::new(left), Box::new(table));
-                    let union =
-                        Rel::SetOp { kind: SetOpKind::Union, all: true, cols: cols.clone(), left, left_cols, right, right_cols: own };
-                    (union, cols)
-                }
-            });
-        }
+    /// The primary keys of all rows that pass one of the filters, each once.
+    fn keys_of_any(&mut self, t: &TableRel, filters: Vec<Vec<Expr>>, key: &[ColId]) -> (Rel, Vec<ColId>) {
+        let scans: Vec<(Rel, Vec<ColId>)> = filters.into_iter().map(|filter| self.keys_of(t, filter, key)).collect();
+        let all = scans.into_iter().tree_reduce(|(left, left_cols), (right, right_cols)| {
+            let cols: Vec<ColId> = right_cols.iter().map(|c| self.copied(*c)).collect();
+            let (left, right) = (Box::new(left), Box::new(right));
+            (Rel::SetOp { kind: SetOpKind::Union, all: true, cols: cols.clone(), left, left_cols, right, right_cols }, cols)
+        });
         let (rel, cols) = all.unwrap_or((Rel::Empty { cols: key.to_vec() }, key.to_vec()));
         (Rel::Distinct { input: Box::new(rel), cols: cols.clone() }, cols)
     }
@@ -167,6 +177,18 @@ impl Lowerer<'_> {
         let function = FunctionRef(resolve_operator("=", Some(ty), ty).ok()?.operator.function);
         let column = |c: ColId| Expr::Column { ordinal: c, ty: self.cols[c].ty };
         Some(Expr::Call { function, args: vec![column(a), column(b)], ty: DataType::BOOL })
+    }
+}
+
+/// The functions and the columns of a condition, in order. Branches that differ only in their values have the same shape.
+fn shape(condition: &Expr) -> Vec<(u32, ColId)> {
+    match condition {
+        Expr::Column { ordinal, .. } => vec![(0, *ordinal)],
+        _ => {
+            let mut found = if let Expr::Call { function, .. } = condition { vec![(function.0.oid, 0)] } else { Vec::new() };
+            children(condition, &mut |child| found.extend(shape(child)));
+            found
+        }
     }
 }
 

@@ -293,7 +293,7 @@ impl Lowerer<'_> {
         let per_left = most.map_or(path.rows, |most| path.rows.min(most));
         if let Some(best) = best {
             // All of them lie in one stretch, which alone decides which ones are the first.
-            let is_one = matches!(&scan.ranges[..], [range] if !range.any) && buckets <= 1.0;
+            let is_one = matches!(&scan.ranges[..], [range] if !range.has_lists()) && buckets <= 1.0;
             let in_order = path.ordered || best.want.is_empty();
             // Whoever reads in order until enough have passed need not hold the others.
             let holds_more = if in_order { scan.filter.is_some() } else { !may_hold(left.plan.rows, path.scanned) };

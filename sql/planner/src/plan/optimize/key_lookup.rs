@@ -232,7 +232,7 @@ fn is_same_form(a: DataType, b: DataType) -> bool {
 fn range_conditions<'p>(scan: &'p Scan, index: &IndexDescriptor) -> Option<Vec<Condition<'p>>> {
     let range = match &scan.ranges[..] {
         [] => return Some(Vec::new()),
-        [range] if !range.any && !range.elsewhere && range.null_equal.is_empty() => range,
+        [range] if !range.has_lists() && !range.elsewhere && range.null_equal.is_empty() => range,
         _ => return None,
     };
     let next = range.equal.len();

@@ -53,7 +53,7 @@ pub(super) struct Lowerer<'a> {
     /// The last plan of each subquery. Copies of its expression share the plan, and so its run.
     subplans: FxHashMap<usize, Subplan>,
     /// How many more nodes may be lowered (see [`super::limits`]).
-    steps_left: usize,
+    pub(super) steps_left: usize,
     /// How often the right side of a join was also planned as a lateral one.
     pub lateral_trials: usize,
     /// The statement writes or locks rows.
@@ -456,7 +456,7 @@ impl<'a> Lowerer<'a> {
             lock: t.lock,
             partitions: path.partitions.shown(self.cx.catalog, &t.table),
             search,
-            extent: if path.under { Extent::Under } else { Extent::Whole },
+            extent: path.under.map_or(Extent::Whole, Extent::Under),
             derived: Derived::default(),
         };
         Ok((scan, layout))
@@ -512,7 +512,7 @@ impl<'a> Lowerer<'a> {
             lower: bound(self, &range.lower)?,
             upper: bound(self, &range.upper)?,
             null_equal: range.null_equal.clone(),
-            any: range.any,
+            lists_from: range.lists_from,
             elsewhere: false,
         })
     }

@@ -10,6 +10,7 @@
 //!   values      subqueries whose value a scan asks for
 //!   scalar      subqueries that give one value for each row, as joins
 //!   early       ORDER BY … LIMIT below joins; each: the first rows for each row of another table
+//!   alternatives  an OR of like branches as one list of spans
 //!   index_union OR and AND over several indexes
 //!   skip_scan   indexes whose leading columns have few values
 //!   terms       what an inverted index is asked
@@ -32,6 +33,7 @@
 //! ```
 
 mod access;
+mod alternatives;
 mod barrier;
 mod classes;
 mod collated;

@@ -9,7 +9,7 @@
 
 use meridian_clock::thresholds::SKIP_SCAN_ROWS;
 
-use super::access::{OrderCol, Path, Request, Sarg, buckets_read, covers, implied, path, sargs};
+use super::access::{OrderCol, Path, Request, Sargs, buckets_read, covers, implied, path, sargs};
 use super::cost;
 use super::estimate::Estimates;
 use super::lower::{Lowerer, Phys};
@@ -23,8 +23,6 @@ use crate::plan::logical::*;
 use crate::plan::node::{AggregateCall, Extent, Node};
 use crate::types::DataType;
 
-/// Values of a first key column that are tried one by one.
-const VALUES_MAX: f64 = 100.0;
 /// A skip scan must be this many times cheaper than a full scan.
 const SKIP_SCAN_SPEEDUP_MIN: f64 = 1.5;
 
@@ -33,7 +31,7 @@ pub(super) fn under(
     request: &Request<'_>,
     table: &TableDescriptor,
     index: &IndexDescriptor,
-    sargs: &[Sarg],
+    sargs: &Sargs,
     partitions: &Partitions,
     answered: &[usize],
 ) -> Option<Path> {
@@ -61,13 +59,10 @@ pub(super) fn under(
         return None;
     }
     let values = estimates.column(of, first.column)?.numbers.distinct as f64 + 1.0;
-    if values > VALUES_MAX {
-        return None;
-    }
     let without = IndexDescriptor { keys: behind.to_vec(), unique: false, ..index.clone() };
     let found = path(request, table, &without, sargs, partitions, answered);
     let range = found.range.as_ref()?;
-    let lists = range.equal.last().filter(|_| range.any).map_or(1.0, cost::array_length);
+    let lists = range.first_list().map_or(1.0, cost::array_length);
     let scanned = if found.unique { values * found.scanned } else { found.scanned };
     let rows = if found.unique { scanned } else { found.rows };
     let covering = index.id == table.primary.id || covers(request, table, index);
@@ -91,7 +86,7 @@ pub(super) fn under(
         ordered: false,
         order: Vec::new(),
         tops: false,
-        under: true,
+        under: Some(values as usize),
         ..found
     })
 }
@@ -112,7 +107,7 @@ fn firsts(request: &Request<'_>, groups: &[u32], then: Option<(u32, bool)>, valu
         let mut path = path(request, table, index, &sargs, &partitions, &answered);
         let range = path.range.clone().unwrap_or_default();
         let is_answered = (0..request.preds.len()).all(|n| path.used.contains(&n));
-        if !is_answered || range.any || (!request.want.is_empty() && !path.ordered) {
+        if !is_answered || range.lists_from.is_some() || (!request.want.is_empty() && !path.ordered) {
             continue;
         }
         let (given, behind) = index.keys.split_at(range.equal.len());

@@ -200,7 +200,7 @@ impl Session {
             statement_micros: self.env.statement_micros,
             settings: self.env.settings.export(),
             state: self.export_state(),
-            channels: self.env.functions.notifications.channels.lock().clone(),
+            channels: self.env.functions.notifications.channels.lock().in_order(),
             text: statement.parsed.source.text().to_string(),
             parameters,
             columns,

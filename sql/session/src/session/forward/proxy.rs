@@ -223,7 +223,7 @@ impl Proxy {
             session.env.refresh();
         }
         session.import_state(state);
-        *session.env.functions.notifications.channels.lock() = channels;
+        *session.env.functions.notifications.channels.lock() = channels.into();
         session.cancel.attach();
         session.env.routines.forget_calls();
         (session.env.statement_micros, session.env.functions.system_user) = (statement_micros, system_user);

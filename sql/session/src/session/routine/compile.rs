@@ -1,9 +1,8 @@
-//! The bodies of routines as code. A session keeps them, with the plans of their statements, until the catalog changes.
+//! Compiles the bodies of routines.
 
 use std::sync::Arc;
 
-use rustc_hash::FxHashMap;
-
+use super::cache::{Compiled, Scope};
 use super::routine_of;
 use crate::catalog::descriptor::Oid;
 use crate::catalog::routine::{Body, EVENT_TRIGGER, Language, Routine, RoutineKind, TRIGGER};
@@ -22,9 +21,6 @@ use crate::session::Session;
 use crate::session::block::{Piece, in_source, row_type, variables_of};
 use crate::types::own::seen;
 use crate::types::{DataType, NO_TYPMOD};
-
-/// Compiled bodies that a session keeps.
-const CACHED_MAX: usize = 1024;
 
 /// The variables of a trigger function after NEW and OLD.
 pub(super) const TRIGGER_VARIABLES: [(&str, DataType); 10] = [
@@ -56,47 +52,6 @@ impl Instance<'_> {
         let Instance::Trigger(call) = self else { return None };
         let trigger = call.relation.triggers.named(&call.name).filter(|trigger| trigger.has_transition_table())?;
         Some(TransitionNames { relation: call.relation.id, old: trigger.old_table.clone(), new: trigger.new_table.clone() })
-    }
-}
-
-/// A routine, and the types or the relation that it was compiled for.
-type Key = (Oid, Vec<DataType>, Vec<(String, DataType, i32)>, Option<Arc<str>>);
-
-/// A body that is ready to run.
-pub(super) struct Compiled {
-    key: Key,
-    catalog_version: u64,
-    /// A trigger may run an older definition than the catalog has.
-    routine: Arc<Routine>,
-    /// What errors call it.
-    pub name: Arc<str>,
-    pub code: Arc<Code>,
-    pub pieces: Vec<Piece>,
-}
-
-/// A running body is not in the cache, so recursion compiles one for each level.
-#[derive(Default)]
-pub(super) struct Cache {
-    bodies: FxHashMap<Key, Vec<Compiled>>,
-    count: usize,
-}
-
-impl Cache {
-    fn take(&mut self, key: &Key, routine: &Arc<Routine>, catalog_version: u64) -> Option<Compiled> {
-        let compiled = self.bodies.get_mut(key)?.pop()?;
-        self.count -= 1;
-        (compiled.catalog_version == catalog_version && Arc::ptr_eq(&compiled.routine, routine)).then_some(compiled)
-    }
-
-    pub fn put(&mut self, compiled: Compiled) {
-        if self.count >= CACHED_MAX || self.bodies.len() >= CACHED_MAX {
-            *self = Cache::default();
-        }
-        self.count += 1;
-        match self.bodies.get_mut(&compiled.key) {
-            Some(bodies) => bodies.push(compiled),
-            None => drop(self.bodies.insert(compiled.key.clone(), vec![compiled])),
-        }
     }
 }
 
@@ -161,7 +116,7 @@ fn statements_of(routine: &Routine) -> Result<Vec<Parsed>> {
         Body::Source(text) => return front::parse_in_routine(text),
         Body::Return(text) => std::slice::from_ref(text),
         Body::Atomic(queries) => queries,
-        Body::Aggregate(_) => &[],
+        Body::Aggregate(_) | Body::MovingAggregate { .. } => &[],
     };
     let mark = crate::catalog::pinned::user_objects::PINNED_BODY;
     let statements = texts.iter().map(|text| front::parse(&format!("{mark}{text}"))).collect::<Result<Vec<_>>>()?;
@@ -185,6 +140,14 @@ impl Session {
         if let Some(compiled) = self.env.routines.cache.take(&key, routine, catalog.version) {
             return Ok(compiled);
         }
+        let scope = Scope {
+            environment: self.env.plan_environment.clone(),
+            options: self.block_options(),
+            owner: catalog.is_own().then_some(self.pid),
+        };
+        if let Some(compiled) = self.db.routines.take(&key, &scope, routine, catalog.version) {
+            return Ok(compiled);
+        }
         self.lookup(&catalog);
         let header = match instance {
             Instance::Call(_) if matches!(routine.returns, TRIGGER | EVENT_TRIGGER) => {
@@ -200,7 +163,15 @@ impl Session {
             _ => routine.signature(&seen().and_then(|names| names.routine_name(routine.id)).unwrap_or_else(|| routine.name.clone())),
         };
         let pieces = sql.into_iter().map(Piece::new).collect();
-        Ok(Compiled { key, catalog_version: catalog.version, routine: routine.clone(), name: name.into(), code: Arc::new(code), pieces })
+        Ok(Compiled {
+            key,
+            scope,
+            catalog_version: catalog.version,
+            routine: routine.clone(),
+            name: name.into(),
+            code: Arc::new(code),
+            pieces,
+        })
     }
 
     /// `before`: how many characters of the client's statement precede the body.

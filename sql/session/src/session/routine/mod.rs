@@ -14,6 +14,7 @@
 //! the client's statement, which runs again as a whole.
 
 mod aggregate;
+mod cache;
 mod compile;
 mod context;
 mod notices;
@@ -26,12 +27,14 @@ use std::sync::Arc;
 
 use meridian_txn::api::View;
 
+use self::cache::Cache;
+pub(super) use self::cache::Pool;
 use super::Session;
 use super::api::ResultSink;
 use super::block::{BlockHost, on_enough_stack};
 use crate::catalog::descriptor::Oid;
 use crate::catalog::event_trigger::DdlEvent;
-use crate::catalog::routine::{Body, Routine};
+use crate::catalog::routine::Routine;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::routine::{Returned, RoutineCall, TriggerCall};
@@ -44,7 +47,7 @@ use crate::procedural::signature::Returns;
 use crate::procedural::{self, Results};
 use crate::system_catalog::CurrentEvent;
 use crate::types::{Array, DataType, Datum};
-use compile::{Cache, Instance};
+use compile::Instance;
 pub(super) use procedure::{CallQuery, Control, ProcedureCall, result_fields};
 pub(super) use reentry::{Caller, Parts};
 
@@ -88,6 +91,11 @@ pub(crate) struct Routines {
 }
 
 impl Routines {
+    /// A statement of the client has ended.
+    pub(super) fn trim(&mut self, pool: &Pool) {
+        self.cache.trim(pool);
+    }
+
     /// A statement of the client begins. The calls of the last one may have been dropped unfinished.
     pub(super) fn forget_calls(&mut self) {
         (self.depth, self.frozen, self.is_definer, self.retries_outside, self.caller) = (0, None, false, false, None);
@@ -124,7 +132,7 @@ fn routine_of(catalog: &CatalogSnapshot, oid: Oid) -> Result<Arc<Routine>> {
 impl Session {
     /// Runs a call of the executor. The session has its transaction back.
     async fn run_routine(&mut self, call: RoutineCall<'_>) -> Result<Returned> {
-        if let RoutineCall::Function(callee, _) = call {
+        if let RoutineCall::Function(callee, _) | RoutineCall::Frames(callee, _) = call {
             self.must_execute(callee.routine).await?;
         }
         self.run_nested(Nested::Executor(call), false).await
@@ -150,6 +158,7 @@ impl Session {
         self.env.routines.retries_outside |= retries;
         let outcome = match call {
             Nested::Executor(RoutineCall::Function(callee, args)) => self.call_function(callee, args).await,
+            Nested::Executor(RoutineCall::Frames(callee, partition)) => Box::pin(self.fold_frames(callee, partition)).await,
             Nested::Executor(RoutineCall::Trigger(trigger)) => self.call_trigger(trigger).await,
             Nested::EventTrigger(routine, arguments) => self.call_queued(&routine, Instance::EventTrigger, arguments).await,
         };
@@ -165,7 +174,7 @@ impl Session {
             return Box::pin(self.call_table_function(function, callee, args)).await;
         }
         let routine = routine_of(&*self.planned_with().await?, callee.routine)?;
-        if let Body::Aggregate(aggregate) = &routine.body {
+        if let Some(aggregate) = routine.body.aggregate() {
             return Box::pin(self.fold(&routine, aggregate, callee, args)).await.map(Returned::Value);
         }
         if routine.options.strict && args.iter().any(Datum::is_null) {
@@ -237,7 +246,7 @@ impl Session {
         let (code, name) = (compiled.code.clone(), compiled.name.clone());
         let outcome = on_enough_stack(|| procedural::run_routine(code, name, arguments, results, &mut host)).await;
         (compiled.pieces, control.retries) = (host.pieces, host.again);
-        self.env.routines.cache.put(compiled);
+        self.env.routines.cache.put(compiled, &self.db.routines);
         outcome
     }
 

@@ -84,7 +84,7 @@ fn may_use_pattern(catalog: &CatalogSnapshot, relation: &RelationDescriptor, ind
         pinned_in(text).filter_map(|oid| catalog.routine(oid)).any(|routine| match &routine.body {
             Body::Source(body) | Body::Return(body) => has_sign(body),
             Body::Atomic(statements) => statements.iter().any(has_sign),
-            Body::Aggregate(_) => false,
+            Body::Aggregate(_) | Body::MovingAggregate { .. } => false,
         })
     };
     let columns = index.keys.iter().filter_map(|key| relation.table()?.column(key.column)).filter(|column| column.index_expression);

@@ -180,6 +180,10 @@ pub enum AggregateOption {
     Parallel(char),
     /// `SSPACE`
     StateBytes(i32),
+    /// `MSFUNC`, `MSTYPE` and the like: the same option for frames that move.
+    Moving(Box<AggregateOption>),
+    /// `MINVFUNC`
+    Inverse(ast::ObjectName),
 }
 
 /// What `ALTER` does.
@@ -531,13 +535,23 @@ fn support_function(r: &mut Reader<'_>) -> Result<ast::ObjectName> {
 fn aggregate_option(r: &mut Reader<'_>) -> Result<AggregateOption> {
     let start = *r;
     let word = r.name()?;
+    match word.strip_prefix('m').filter(|word| matches!(*word, "sfunc" | "stype" | "sspace" | "initcond" | "finalfunc" | "finalfunc_extra"))
+    {
+        Some(word) => Ok(AggregateOption::Moving(Box::new(aggregate_option_named(r, word, start)?))),
+        None => aggregate_option_named(r, &word, start),
+    }
+}
+
+/// What follows the name of an option, which is at `start`.
+fn aggregate_option_named(r: &mut Reader<'_>, word: &str, start: Reader<'_>) -> Result<AggregateOption> {
     if word == "finalfunc_extra" {
         return Ok(AggregateOption::FinisherTakesArguments);
     }
     if !r.accept_token(&Token::Eq) {
         return unsupported(&start, &format!("{} in an aggregate", word.to_uppercase()));
     }
-    match word.as_str() {
+    match word {
+        "minvfunc" => support_function(r).map(AggregateOption::Inverse),
         "sfunc" | "sfunc1" => support_function(r).map(AggregateOption::Transition),
         "stype" | "stype1" => r.data_type().map(AggregateOption::State),
         "finalfunc" => support_function(r).map(AggregateOption::Finisher),

@@ -1,5 +1,7 @@
 //! Operations on arrays, as plain methods for operators and functions.
 
+use meridian_clock::thresholds::LINEAR_ARRAY_ELEMENTS;
+
 use super::{MAX_DIMENSIONS, too_large};
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::{Array, Datum, compare_typed, limits};
@@ -15,6 +17,20 @@ fn subscript_error(message: &str) -> SqlError {
 impl Array {
     fn equal(&self, a: &Datum, b: &Datum) -> bool {
         compare_typed(self.element, a, b).is_eq()
+    }
+    /// A test of whether a value is an element; NULL is none. It searches a sorted copy if there will be many `tests`.
+    fn membership(&self, tests: usize) -> impl Fn(&Datum) -> bool {
+        let present = || self.elements.iter().filter(|element| !element.is_null());
+        let sorted = (tests.min(self.elements.len()) > LINEAR_ARRAY_ELEMENTS.get()).then(|| {
+            let mut sorted: Vec<&Datum> = present().collect();
+            sorted.sort_unstable_by(|a, b| compare_typed(self.element, a, b));
+            sorted
+        });
+        move |value| match &sorted {
+            _ if value.is_null() => false,
+            Some(sorted) => sorted.binary_search_by(|element| compare_typed(self.element, element, value)).is_ok(),
+            None => present().any(|element| self.equal(element, value)),
+        }
     }
     /// Position in `elements` of a full set of subscripts; None if out of bounds.
     fn offset(&self, subscripts: &[i32]) -> Option<usize> {
@@ -167,11 +183,11 @@ impl Array {
     }
     /// `a @> b`: every element of `b` is in `a`; a NULL in `b` is never found.
     pub fn contains(&self, other: &Array) -> bool {
-        other.elements.iter().all(|b| !b.is_null() && self.elements.iter().any(|a| !a.is_null() && self.equal(a, b)))
+        other.elements.iter().all(self.membership(other.elements.len()))
     }
     /// `a && b`: some element is in both; NULLs do not count.
     pub fn overlaps(&self, other: &Array) -> bool {
-        other.elements.iter().any(|b| !b.is_null() && self.elements.iter().any(|a| !a.is_null() && self.equal(a, b)))
+        other.elements.iter().any(self.membership(other.elements.len()))
     }
     /// `array_remove(a, value)`; one-dimensional.
     pub fn remove(&self, value: &Datum) -> Result<Array> {

@@ -153,7 +153,7 @@ impl Case<'_> {
             "make_date" => datetime::make_date(self.int(0), self.int(1), self.int(2)).map(Datum::Date),
             "atzone" => datetime::timestamptz_to_timestamp(self.tstz(0)?, &self.args[1]).map(Datum::Timestamp),
             "jcmp" => Ok(Datum::Bool(self.jsonb(0)? > self.jsonb(1)?)),
-            "contains" => Ok(Datum::Bool(self.jsonb(0)?.contains(&self.jsonb(1)?))),
+            "contains" => Ok(Datum::Bool(self.jsonb(0)?.contains(&self.jsonb(1)?)?)),
             ty => {
                 let (ty, typmod) = type_of(ty);
                 self.cast(ty, typmod)

@@ -61,17 +61,23 @@ impl Jsonb {
         }
     }
     /// `@>`
-    pub fn contains(&self, other: &Jsonb) -> bool {
+    ///
+    /// # Errors
+    /// `57014`: the time is the product of the lengths of two arrays.
+    pub fn contains(&self, other: &Jsonb) -> Result<bool> {
         match (self, other) {
             // Only at the top may an array contain a bare scalar.
-            (Jsonb::Array(elements), scalar) if scalar.is_scalar() => elements.contains(scalar),
-            _ => self.contains_inner(other),
+            (Jsonb::Array(elements), scalar) if scalar.is_scalar() => Ok(elements.contains(scalar)),
+            _ => crate::cancel::catch(|| self.contains_inner(other)),
         }
     }
     fn contains_inner(&self, other: &Jsonb) -> bool {
         deeper(|| match (self, other) {
             (Jsonb::Object(_), Jsonb::Object(wanted)) => wanted.iter().all(|(k, v)| self.get(k).is_some_and(|mine| mine.contains_inner(v))),
-            (Jsonb::Array(mine), Jsonb::Array(wanted)) => wanted.iter().all(|w| mine.iter().any(|m| m.contains_inner(w))),
+            (Jsonb::Array(mine), Jsonb::Array(wanted)) => wanted.iter().all(|w| {
+                crate::cancel::check_or_unwind();
+                mine.iter().any(|m| m.contains_inner(w))
+            }),
             (a, b) => a.is_scalar() && b.is_scalar() && a == b,
         })
     }

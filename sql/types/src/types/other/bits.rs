@@ -2,6 +2,7 @@
 
 use std::cmp::Ordering;
 
+use crate::cancel;
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::binary_io::Cursor;
 
@@ -203,12 +204,12 @@ impl Bits {
         Bits::collect((0..self.len).map(|at| source(at).is_some_and(|from| self.bit(from))))
     }
     /// Place of the first occurrence, from one; 0 if there is none.
-    pub fn position(&self, needle: &Bits) -> usize {
+    pub fn position(&self, needle: &Bits) -> Result<usize> {
         if self.len == 0 || needle.len > self.len {
-            return 0;
+            return Ok(0);
         }
         let fits = |at: usize| needle.iter().enumerate().all(|(i, bit)| self.bit(at + i) == bit);
-        (0..=self.len - needle.len).find(|at| fits(*at)).map_or(0, |at| at + 1)
+        cancel::catch(|| cancel::checked(0..=self.len - needle.len).find(|at| fits(*at)).map_or(0, |at| at + 1))
     }
     /// The integer that these bits are, the first one its sign if they are as many as it has.
     pub fn to_integer(&self, most: usize) -> Option<i64> {
@@ -259,7 +260,7 @@ mod tests {
         assert_eq!(shown(Bits::from_integer(-5, 10)), "1111111011");
         assert_eq!(shown(bits("10110").shift(2)), "11000");
         assert_eq!(shown(bits("10110").shift(-2)), "00101");
-        assert_eq!(bits("0001011").position(&bits("101")), 4);
+        assert_eq!(bits("0001011").position(&bits("101")).unwrap(), 4);
         let mut all = ["", "0", "1", "00", "10", "10000000", "100000000", "1000000001", "01111111", "11"].map(bits).to_vec();
         all.sort();
         assert!(all.is_sorted_by_key(Bits::sort_key), "{all:?}");

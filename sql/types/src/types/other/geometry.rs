@@ -5,6 +5,7 @@
 
 use super::Other;
 use super::shapes::{Point, Shape, close, greater, lesser, line_through, slope};
+use crate::cancel;
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::{DataType, Datum};
 
@@ -334,20 +335,24 @@ pub fn boxes_overlap(a: &[Point; 2], b: &[Point; 2]) -> bool {
 }
 
 /// Whether one polygon holds another.
-pub fn polygon_holds(whole: &[Point], part: &[Point]) -> bool {
-    box_holds(&bounds(whole), &bounds(part)) && edges(part, true).all(|[a, b]| segment_inside(a, b, whole, 0))
+pub fn polygon_holds(whole: &[Point], part: &[Point]) -> Result<bool> {
+    cancel::catch(|| {
+        box_holds(&bounds(whole), &bounds(part)) && cancel::checked(edges(part, true)).all(|[a, b]| segment_inside(a, b, whole, 0))
+    })
 }
 
-pub fn polygons_overlap(a: &[Point], b: &[Point]) -> bool {
-    boxes_overlap(&bounds(a), &bounds(b))
-        && (edges(a, true).any(|s| edges(b, true).any(|t| segments_cross(&s, &t).is_some()))
-            || inside(a[0], b) != 0
-            || inside(b[0], a) != 0)
+pub fn polygons_overlap(a: &[Point], b: &[Point]) -> Result<bool> {
+    Ok(boxes_overlap(&bounds(a), &bounds(b)) && (outlines_cross(a, true, b, true)? || inside(a[0], b) != 0 || inside(b[0], a) != 0))
+}
+
+/// Whether an edge of one crosses an edge of the other.
+pub fn outlines_cross(a: &[Point], a_closed: bool, b: &[Point], b_closed: bool) -> Result<bool> {
+    cancel::catch(|| cancel::checked(edges(a, a_closed)).any(|s| edges(b, b_closed).any(|t| segments_cross(&s, &t).is_some())))
 }
 
 /// The distance of two outlines.
-pub fn outlines_apart(a: &[Point], a_closed: bool, b: &[Point], b_closed: bool) -> Option<f64> {
-    least(edges(a, a_closed).flat_map(|s| edges(b, b_closed).map(move |t| next_of_segments(&t, &s).1)))
+pub fn outlines_apart(a: &[Point], a_closed: bool, b: &[Point], b_closed: bool) -> Result<Option<f64>> {
+    cancel::catch(|| least(cancel::checked(edges(a, a_closed)).flat_map(|s| edges(b, b_closed).map(move |t| next_of_segments(&t, &s).1))))
 }
 
 /// The same polygon, whichever point it begins with and whichever way it goes round.
