@@ -7,9 +7,10 @@ use super::plan_cache::Planned;
 use super::retry::RetryPoint;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::monitor::WaitEvent;
+use crate::plan::expr::Expr;
 use crate::plan::node::{Aggregate, Node, Plan};
 use crate::plan::walk;
-use crate::types::DataType;
+use crate::types::{DataType, Datum};
 
 /// A statement that needs less reserves nothing.
 const RESERVED_BYTES_MIN: usize = 1 << 20;
@@ -19,11 +20,25 @@ const RESERVING_COST_MIN: f64 = 10.0;
 const VALUE_BYTES: usize = 64;
 /// An aggregate that collects its input holds it so many times: sorted, as its state, and as its result.
 const COLLECTED_COPIES: usize = 4;
+/// The rows that a limit is assumed to keep if it is no constant.
+const UNKNOWN_LIMIT_ROWS: f64 = 1000.0;
 /// How often a statement runs again after the node has run out of memory.
 const RETRIES_MAX: u32 = 3;
 
+fn row_bytes(plan: &Plan) -> usize {
+    (plan.columns.len() + 1) * VALUE_BYTES
+}
+
 fn bytes_of(plan: &Plan) -> usize {
-    (plan.rows as usize).saturating_mul((plan.columns.len() + 1) * VALUE_BYTES)
+    (plan.rows as usize).saturating_mul(row_bytes(plan))
+}
+
+/// The rows that a sort with this limit keeps.
+fn rows_under(limit: &Expr) -> f64 {
+    match limit {
+        Expr::Const { value: Datum::Int8(rows), .. } => *rows as f64,
+        _ => UNKNOWN_LIMIT_ROWS,
+    }
 }
 
 /// Whether an aggregate's state grows with its input.
@@ -38,6 +53,8 @@ pub(super) fn buffered_bytes(root: &Plan) -> Option<usize> {
     walk::any_node(root, &mut |part| {
         let bytes = match &part.node {
             Node::Aggregate(aggregate) if collects(aggregate) => bytes_of(&aggregate.input).saturating_mul(COLLECTED_COPIES),
+            Node::Aggregate(aggregate) if aggregate.sorted => 0,
+            Node::Sort { limit: Some(limit), .. } => (part.rows.min(rows_under(limit)) as usize).saturating_mul(row_bytes(part)),
             Node::Sort { .. } | Node::Aggregate(_) | Node::Distinct { .. } | Node::Window { .. } => bytes_of(part),
             Node::HashJoin { right, .. } | Node::SetOp { right, .. } => bytes_of(right),
             Node::With { ctes, .. } => ctes.iter().fold(0, |bytes, cte| bytes_of(&cte.plan).saturating_add(bytes)),
