@@ -306,7 +306,8 @@ fn statements() -> Result<()> {
         ("10,000 concatenations", nested("'a' || ", "'b'", "", deep), "54001"),
         ("100,000 casts", format!("SELECT 1{}", "::int".repeat(100_000)), "54001"),
         ("10,000 ORs", nested("true OR ", "true", "", deep), ""),
-        ("10,000 UNIONs", format!("SELECT 1{}", " UNION ALL SELECT 1".repeat(deep)), "54001"),
+        ("10,000 UNIONs", format!("SELECT 1{}", " UNION ALL SELECT 1".repeat(deep)), ""),
+        ("10,000 UNIONs and EXCEPTs in turn", format!("SELECT 1{}", " UNION SELECT 1 EXCEPT SELECT 2".repeat(deep / 2)), "54001"),
         (
             "2,000 joins",
             format!("SELECT 1 FROM (SELECT 1) a{}", (0..2000).map(|n| format!(" CROSS JOIN (SELECT 1) t{n}")).collect::<String>()),
