@@ -732,3 +732,17 @@ fn a_statement_does_not_overwrite_a_nested_write() {
     );
     needs(Control::NestedWrites, &script);
 }
+
+#[test]
+fn a_row_that_moves_within_the_scanned_range_is_updated() {
+    passes(
+        "S: create table x (id int primary key, a int, z int); create index on x (a)
+        S: insert into x select i, i, 0 from generate_series(1, 1000) i; analyze x
+        A: begin; update x set a = 5 where id = 1
+        B: begin isolation level read committed
+        B: update x set z = 1 where a between 1 and 5 => waits
+        A: commit
+        B: ...
+        B: select count(*) from x where z = 1 => 5",
+    );
+}

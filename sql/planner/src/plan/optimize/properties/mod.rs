@@ -21,6 +21,18 @@ use crate::plan::expr::Expr;
 use crate::plan::logical::{ColId, ColInfo, ColSet, Rel};
 use crate::plan::node::{Guarantees, SortKey};
 
+/// Whether a locking scan may return another value in this column than the one that it found the row by ([`order::after_lock`]).
+fn is_replaced_by_lock(rel: &Rel, col: ColId) -> bool {
+    match rel {
+        Rel::Sort { input, .. } => is_replaced_by_lock(input, col),
+        Rel::Table(t) if t.lock.is_some() => {
+            let is_key = |id: u32| t.table.table().is_some_and(|table| table.primary.keys.iter().any(|key| key.column == id));
+            t.cols.iter().any(|(own, id)| *own == col && !is_key(*id))
+        }
+        _ => false,
+    }
+}
+
 /// The properties of `rel` that can be seen in the columns of its plan; `None` if there are none.
 ///
 /// Nullability is left out if the statement `writes`: the repair of a damaged table deletes or updates rows that violate NOT NULL.
@@ -33,6 +45,7 @@ pub(super) fn guarantees(rel: &Rel, phys: &Phys, infos: &[ColInfo], writes: bool
         let expr = Expr::Column { ordinal: place(o.col)?, ty: infos[o.col].ty };
         Some(SortKey { expr, descending: o.descending, nulls_first: o.nulls_first })
     };
-    let order: Vec<SortKey> = phys.order.iter().take_while(|o| o.locale.is_none()).map_while(sort_key).collect();
+    let order: Vec<SortKey> =
+        phys.order.iter().take_while(|o| o.locale.is_none() && !is_replaced_by_lock(rel, o.col)).map_while(sort_key).collect();
     (!not_null.is_empty() || !keys.is_empty() || !order.is_empty()).then_some(Guarantees { keys, not_null, order })
 }
