@@ -64,3 +64,15 @@ fn an_error_leaves_the_session_the_locks_before_it() {
         assert_eq!(released.unwrap(), [["18"]]);
     });
 }
+
+#[test]
+fn batches_work_in_routines_and_beside_their_calls() {
+    simulated(async {
+        let gateways = Gateways::start(4).await;
+        let mut client = gateways.client(0).await;
+        let body = "begin perform pg_advisory_lock(i) from generate_series(1, 3) i;return 6;end";
+        client.all(&format!("create function f() returns int language plpgsql as $$ {body} $$")).await;
+        client.all("select pg_advisory_lock(i) from generate_series(4, f()) i").await;
+        assert_eq!(held(&mut client).await, ["6", "6"]);
+    });
+}

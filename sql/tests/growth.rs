@@ -93,6 +93,7 @@ fn deep_views() {
             client.all(&format!("create view v{n} as select a + 1 as a, s from v{} where a > 0", n - 1)).await;
         }
         assert_eq!(client.run("select min(a) from v200").await.unwrap(), [["201"]]);
+        client.all("begin; lock v200; commit").await;
     });
 }
 

@@ -1,5 +1,6 @@
 //! What a statement reserves of the node's memory before it runs, and when it waits for that (`meridian_clock::memory`).
 
+use meridian_clock::heavy;
 use meridian_clock::memory::{Admitted, Level};
 
 use super::Session;
@@ -100,7 +101,7 @@ impl Session {
     pub(super) fn may_wait_for_memory(&self, point: &RetryPoint, error: &SqlError, admitted: Option<&Admitted>, failures: u32) -> bool {
         error.code == SqlState::OUT_OF_MEMORY
             && failures < RETRIES_MAX
-            && admitted.map_or_else(|| self.db.memory.reserved() > 0, |admitted| !admitted.was_alone())
+            && admitted.map_or_else(|| self.db.memory.reserved() > 0 || heavy::figures().busy > 1, |admitted| !admitted.was_alone())
             && point.restarts()
             && self.env.routines.in_use.is_empty()
             && self.can_return_to(point)

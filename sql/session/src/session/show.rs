@@ -565,16 +565,15 @@ impl Session {
 
 /// Whether a role may lock a relation; of a view also what it reads, with the rights that it is read with.
 fn may_lock(catalog: &CatalogSnapshot, relation: &RelationDescriptor, role: Oid, enough: Privileges) -> Result<()> {
-    let rights = Rights::new(catalog, relation.database, role);
-    if !rights.on_relation(relation, enough).meets(enough) {
-        return Err(denied(word(relation), &relation.name));
+    let (mut unchecked, mut seen) = (vec![(relation, role)], rustc_hash::FxHashSet::default());
+    while let Some((relation, role)) = unchecked.pop() {
+        if !Rights::new(catalog, relation.database, role).on_relation(relation, enough).meets(enough) {
+            return Err(denied(word(relation), &relation.name));
+        }
+        let (RelationKind::View(view), None) = (&relation.kind, &relation.partition) else { continue };
+        let role = reader_of(relation).unwrap_or(role);
+        let read = view.depends_on.iter().rev().filter(|id| seen.insert((**id, role))).filter_map(|id| catalog.relations.get(id));
+        unchecked.extend(read.filter(|r| !matches!(r.kind, RelationKind::Sequence(_)) && r.materialized.is_none()).map(|r| (&**r, role)));
     }
-    let RelationKind::View(view) = &relation.kind else { return Ok(()) };
-    if relation.partition.is_some() {
-        return Ok(());
-    }
-    let role = reader_of(relation).unwrap_or(role);
-    let read = view.depends_on.iter().filter_map(|id| catalog.relations.get(id));
-    let mut locked = read.filter(|r| !matches!(r.kind, RelationKind::Sequence(_)) && r.materialized.is_none());
-    locked.try_for_each(|relation| may_lock(catalog, relation, role, enough))
+    Ok(())
 }

@@ -756,7 +756,8 @@ pub(super) fn path(
         let page = if request.whole_row { AHEAD_ROWS } else { BATCH_ROWS as f64 };
         let least = if filters_there { 0.0 } else { page };
         // Rows that pass need not be spread evenly: those of a queue are behind all that was taken from it.
-        let uneven = if ordered && !rest.is_empty() { scanned * cost::UNEVEN } else { 0.0 };
+        // No more rows are read in vain than fail.
+        let uneven = if ordered && !rest.is_empty() { scanned * cost::UNEVEN.min(1.0 - pass).max(0.0) } else { 0.0 };
         read = read.min((limit / pass.max(1e-6) + uneven).max(least));
     }
     let passing = if tops { passing.min(read) } else { passing };

@@ -99,6 +99,10 @@ impl ExecutorFunctions for Caller<'_> {
         self.session.env.functions.call(function, args).await
     }
 
+    async fn call_advisory(&mut self, function: &'static FunctionDef, calls: &[Vec<Datum>]) -> Result<Vec<Datum>> {
+        self.session.env.functions.call_advisory(function, calls).await
+    }
+
     async fn call_set(
         &mut self,
         function: &'static FunctionDef,
