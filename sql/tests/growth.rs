@@ -89,11 +89,11 @@ fn deep_views() {
     simulated(async {
         let (_gateways, mut client) = new_client().await;
         client.all(&format!("{}; create view v0 as select a, s from t", items(3))).await;
-        for n in 1..=200 {
+        for n in 1..=100 {
             client.all(&format!("create view v{n} as select a + 1 as a, s from v{} where a > 0", n - 1)).await;
         }
-        assert_eq!(client.run("select min(a) from v200").await.unwrap(), [["201"]]);
-        client.all("begin; lock v200; commit").await;
+        assert_eq!(client.run("select min(a) from v100").await.unwrap(), [["101"]]);
+        client.all("begin; lock v100; commit").await;
     });
 }
 

@@ -14,6 +14,10 @@ use tokio::runtime::Handle;
 
 /// Threads for heavy work at most: far more than processors, so that the kernel shares these between all who compute.
 pub const THREADS_MAX: usize = 256;
+/// Each thread owns a stack and partly filled pages, which the heap does not count. So there is at most one for so many bytes of the heap's limit.
+const HEAP_BYTES_PER_THREAD: usize = 16 << 20;
+/// The threads that may run however small that limit is.
+const THREADS_MIN: usize = 16;
 /// A thread without work ends after this time.
 const IDLE_MAX: Duration = Duration::from_secs(10);
 /// Their priority, as `nice` counts: a third of the share of a light thread that wants the same processor. With much less, a heavy statement stands still on a
@@ -118,7 +122,8 @@ pub(super) fn push(work: Arc<dyn Work>, enters: bool) {
     }
     let mut queue = threads.queue.lock();
     queue.work.push_back(work);
-    let lacks = queue.work.len() > queue.idle && queue.threads < THREADS_MAX;
+    let allowed = (crate::memory::heap::limit() / HEAP_BYTES_PER_THREAD).clamp(THREADS_MIN, THREADS_MAX);
+    let lacks = queue.work.len() > queue.idle && queue.threads < allowed;
     if lacks {
         queue.threads += 1;
     }

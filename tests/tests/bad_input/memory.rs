@@ -197,13 +197,15 @@ fn many_sessions_stay_within_the_budget() -> Result<()> {
         )?;
         sessions.iter_mut().try_for_each(|session| expect(session, "SELECT f()", "1"))?;
 
-        // Together these reports need several times the budget.
+        // Together these reports need several times the budget. The planner underestimates the second, so that one runs out of memory and runs again.
         let report = "SELECT jsonb_array_length(jsonb_agg(t ORDER BY s)) FROM t";
-        std::thread::scope(|scope| {
-            let reports: Vec<_> = sessions.iter_mut().map(|session| scope.spawn(|| expect(session, report, "10000"))).collect();
-            expect(&mut client, "SELECT 1", "1")?;
-            reports.into_iter().try_for_each(|report| report.join().map_err(|_| anyhow::anyhow!("a report's thread panicked"))?)
-        })?;
+        for report in [report, &format!("{report} WHERE id + 0 = id AND id * 1 = id")] {
+            std::thread::scope(|scope| {
+                let reports: Vec<_> = sessions.iter_mut().map(|session| scope.spawn(|| expect(session, report, "10000"))).collect();
+                expect(&mut client, "SELECT 1", "1")?;
+                reports.into_iter().try_for_each(|report| report.join().map_err(|_| anyhow::anyhow!("a report's thread panicked"))?)
+            })?;
+        }
         expect(&mut client, &"SELECT;".repeat(20_000), "")
     })
 }
