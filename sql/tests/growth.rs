@@ -210,3 +210,19 @@ fn no_threshold_is_a_cliff() {
         assert!(cliffs.is_empty(), "{cliffs:?}");
     });
 }
+
+/// A spilled row has the columns of its own set, and not those of all sets.
+#[test]
+fn grouping_sets_spill_narrow_rows() {
+    simulated(async {
+        let (_gateways, mut client) = new_client().await;
+        client.all(&format!("{}; set work_mem = '64kB'; set temp_file_limit = '8MB'", items(500))).await;
+        let groups = format!("select count(*) as n from t group by grouping sets ({})", series("((a + #) % 10)", 150, ", "));
+        assert_eq!(client.run(&format!("select count(*), min(n), max(n) from ({groups}) g")).await.unwrap(), [["1500", "50", "50"]]);
+    });
+}
+
+#[test]
+fn keys_deleted_from_jsonb() {
+    assert_linear(250, |n| ("select".into(), format!("select jsonb_object_agg(i, i) - array_agg(i::text) from generate_series(1, {n}) i")));
+}

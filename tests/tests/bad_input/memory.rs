@@ -211,6 +211,14 @@ fn many_sessions_stay_within_the_budget() -> Result<()> {
 }
 
 #[test]
+fn a_body_with_many_variables_takes_memory_in_proportion() -> Result<()> {
+    within_budget("many-variables", 358, |port, _| {
+        let each = |pattern: &str| (1..=2000).map(|n| pattern.replace('#', &n.to_string())).collect::<String>();
+        expect(&mut connect(port)?, &format!("DO $$ DECLARE {} BEGIN {} END $$", each("v# int;"), each("v# := #;")), "")
+    })
+}
+
+#[test]
 fn deep_values_can_be_read_indexed_compared_and_deleted() -> Result<()> {
     let nested = |depth: usize| format!("(repeat('{{\"a\":[', {0}) || '1' || repeat(']}}', {0}))::jsonb", depth / 2);
     let (deepest, terms) = (nested(10_000), |count: usize| format!("(repeat('a & ', {count}) || 'b')::tsquery"));

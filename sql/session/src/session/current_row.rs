@@ -92,6 +92,10 @@ impl RowKey {
         self.outlived = true;
     }
 
+    pub fn is_outlived(&self) -> bool {
+        self.outlived
+    }
+
     /// The cursor stands on this row now, or on none.
     pub(crate) fn stands_on(&mut self, row: Option<&[Datum]>) {
         self.current = row.and_then(|row| row.get(self.visible..)).map(<[Datum]>::to_vec);

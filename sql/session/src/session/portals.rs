@@ -64,8 +64,14 @@ impl Portals {
 
     /// Closes all but the cursors that outlive their transaction.
     pub fn end_transaction(&mut self, committed: bool) {
-        self.changed.extend(self.open.keys().cloned());
-        self.open.retain(|_, portal| portal.cursor.as_mut().is_some_and(|cursor| cursor.outlives(committed)));
+        self.open.retain(|name, portal| {
+            let was_held = portal.cursor.as_ref().is_some_and(|cursor| cursor.key.is_outlived());
+            let is_held = portal.cursor.as_mut().is_some_and(|cursor| cursor.outlives(committed));
+            if !(was_held && is_held) {
+                self.changed.push(name.clone());
+            }
+            is_held
+        });
     }
 
     pub fn marks(&mut self) -> &PortalMarks {

@@ -718,7 +718,8 @@ impl Settings {
             table.clear();
             table.extend(self.all().into_iter().map(|(name, value)| (name.to_ascii_lowercase(), value)));
         } else if !Arc::ptr_eq(&self.values, since) {
-            for name in since.keys().chain(self.values.keys()).filter(|name| since.get(*name) != self.values.get(*name)) {
+            let pairs = itertools::merge_join_by(&**since, &*self.values, |old, new| old.0.cmp(new.0));
+            for (name, _) in pairs.filter(|pair| pair.as_ref().both().is_none_or(|(old, new)| old != new)).map(|pair| pair.into_left()) {
                 match self.get(name) {
                     Ok(value) => _ = table.insert(name.to_ascii_lowercase(), value),
                     Err(_) => _ = table.remove(&name.to_ascii_lowercase()),

@@ -88,7 +88,7 @@ impl DdlRun<'_> {
         }
         if moving.returns != plain.returns {
             let (moving, plain) = (moving.returns.name(), plain.returns.name());
-            return invalid(&format!(
+            return invalid(format!(
                 "moving-aggregate implementation returns type {moving}, but plain implementation returns type {plain}"
             ));
         }

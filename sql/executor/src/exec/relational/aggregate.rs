@@ -2,7 +2,7 @@
 //!
 //! Hashing: groups live in memory; once the budget is spent, rows of groups that are not there yet go to disk, split by hash, and each part is
 //! aggregated afterwards in the same way. So memory is bounded and groups that came early cost nothing extra. Sorted input streams, one group at a time.
-//! Grouping sets: each row is fed once per set, with the other group columns NULL and the set's number in the key.
+//! Grouping sets: each row is fed once per set. The key has the set's number and the set's own columns, padded with NULLs to those of the widest set.
 //!
 //! Input that comes in columns is grouped and fed in columns, as long as all groups are in memory.
 
@@ -39,7 +39,7 @@ struct Prepared<'p> {
     spec: GroupSpec<'p>,
     aggregate: &'p Aggregate,
     suspends: bool,
-    /// Group key width in the table: with sets one more, for the set's number.
+    /// Group key width in the table.
     key_width: usize,
 }
 
@@ -47,7 +47,7 @@ impl<'p> Prepared<'p> {
     fn new(aggregate: &'p Aggregate) -> Result<Self> {
         let spec = GroupSpec::new(&aggregate.groups, &aggregate.calls, aggregate.phase)?;
         let suspends = walk::any_suspends(spec.exprs.iter().copied());
-        let key_width = spec.groups + usize::from(!aggregate.sets.is_empty());
+        let key_width = aggregate.sets.iter().map(|set| 1 + set.len()).max().unwrap_or(spec.groups);
         Ok(Prepared { spec, aggregate, suspends, key_width })
     }
 
@@ -66,14 +66,20 @@ impl<'p> Prepared<'p> {
 
     /// The output row of a group.
     fn output(&self, key: &[Datum], states: Vec<CallState>, out: &mut RowBatch) -> Result<()> {
-        out.datums.extend_from_slice(&key[..self.spec.groups]);
-        for (call, state) in self.spec.calls.iter().zip(states) {
-            out.datums.push(call.finish(state)?);
-        }
-        let set = match key.get(self.spec.groups) {
+        let set = match key.first() {
             Some(Datum::Int4(set)) => self.aggregate.sets.get(*set as usize),
             _ => None,
         };
+        if let Some(set) = set {
+            let first = out.datums.len();
+            out.datums.resize(first + self.spec.groups, Datum::Null);
+            set.iter().zip(&key[1..]).for_each(|(group, value)| out.datums[first + group] = value.clone());
+        } else {
+            out.datums.extend_from_slice(&key[..self.spec.groups]);
+        }
+        for (call, state) in self.spec.calls.iter().zip(states) {
+            out.datums.push(call.finish(state)?);
+        }
         for uses in &self.aggregate.grouping {
             let mask = uses.iter().fold(0, |mask, group| mask << 1 | i32::from(set.is_some_and(|s| !s.contains(group))));
             out.datums.push(Datum::Int4(mask));
@@ -87,11 +93,14 @@ impl<'p> Prepared<'p> {
     }
 }
 
+type FinishedGroups = std::iter::Peekable<Box<dyn Iterator<Item = (Vec<Datum>, Vec<CallState>)> + Send>>;
+
 /// Hash aggregation.
 pub(crate) struct HashAggregate {
     input: Box<dyn Operator>,
     started: bool,
-    output: Option<std::vec::IntoIter<RowBatch>>,
+    /// The groups that have not been returned. Their rows may be far wider than their keys, so they are made a batch at a time.
+    output: Option<FinishedGroups>,
     /// Parts on disk and their level.
     pending: Vec<(SpillReader, u32)>,
 }
@@ -114,11 +123,11 @@ impl Table {
         let hash = value::hash_row(key, u64::from(self.level));
         let group = match self.groups.find(hash, key) {
             Some(group) => group,
-            None if self.overflow.is_some() => return self.spill(hash, key, row),
+            None if self.overflow.is_some() => return self.spill(hash, key, &row[plan.spec.groups..]),
             None => {
                 let (group, bytes) = self.groups.add(hash, key, &plan.spec.calls);
                 if !self.reservation.grow(bytes) && self.groups.len() > 16 {
-                    self.overflow = Some(Partitions::new(key.len() + row.len(), self.level + 1, &cx.spill));
+                    self.overflow = Some(Partitions::new(key.len() + row.len() - plan.spec.groups, self.level + 1, &cx.spill));
                 }
                 group
             }
@@ -137,16 +146,15 @@ impl Table {
             self.reservation.require(held, "An aggregate")?;
         }
         if !self.reservation.grow(bytes) && self.groups.len() > 16 {
-            self.overflow = Some(Partitions::new(plan.key_width + plan.spec.exprs.len(), self.level + 1, &cx.spill));
+            self.overflow = Some(Partitions::new(plan.key_width + plan.spec.exprs.len() - plan.spec.groups, self.level + 1, &cx.spill));
             self.by_words = None;
         }
         Ok(())
     }
 
-    fn spill(&mut self, hash: u64, key: &[Datum], row: &[Datum]) -> Result<()> {
-        let mut whole = Vec::with_capacity(key.len() + row.len());
-        whole.extend_from_slice(key);
-        whole.extend_from_slice(row);
+    /// `arguments`: the projected row without its group columns.
+    fn spill(&mut self, hash: u64, key: &[Datum], arguments: &[Datum]) -> Result<()> {
+        let whole = [key, arguments].concat();
         match &mut self.overflow {
             Some(overflow) => overflow.push(hash, &whole),
             None => Ok(()),
@@ -184,8 +192,9 @@ impl HashAggregate {
                     }
                     for (number, set) in aggregate.sets.iter().enumerate() {
                         key.clear();
-                        key.extend((0..plan.spec.groups).map(|g| if set.contains(&g) { row[g].clone() } else { Datum::Null }));
                         key.push(Datum::Int4(number as i32));
+                        key.extend(set.iter().map(|group| row[*group].clone()));
+                        key.resize(plan.key_width, Datum::Null);
                         table.feed(plan, &key, row, cx)?;
                     }
                 }
@@ -210,8 +219,8 @@ impl HashAggregate {
             return;
         }
         for (number, _) in plan.aggregate.sets.iter().enumerate().filter(|(_, set)| set.is_empty()) {
-            let mut key = vec![Datum::Null; plan.spec.groups];
-            key.push(Datum::Int4(number as i32));
+            let mut key = vec![Datum::Null; plan.key_width];
+            key[0] = Datum::Int4(number as i32);
             // A spilled table has rows, so every set has its group already, in memory or on disk.
             if table.overflow.is_none() {
                 add(&key);
@@ -220,34 +229,26 @@ impl HashAggregate {
     }
 
     fn emit(&mut self, plan: &Prepared<'_>, table: Table) -> Result<()> {
-        let mut batches = Vec::new();
-        let mut batch = RowBatch::new(plan.output_width());
-        for (key, states) in table.groups.drain(plan.spec.calls.len()) {
-            plan.output(&key, states, &mut batch)?;
-            if batch.is_full() {
-                cancel::check()?;
-                batches.push(std::mem::replace(&mut batch, RowBatch::new(plan.output_width())));
-            }
-        }
-        if !batch.is_empty() {
-            batches.push(batch);
-        }
         if let Some(overflow) = table.overflow {
             let level = overflow.level;
             self.pending.extend(overflow.finish()?.into_iter().flatten().map(|part| (part, level)));
         }
-        self.output = Some(batches.into_iter());
+        let groups: Box<dyn Iterator<Item = _> + Send> = Box::new(table.groups.drain(plan.spec.calls.len()));
+        self.output = Some(groups.peekable());
         Ok(())
     }
 
     async fn next_part(&mut self, plan: &Prepared<'_>, cx: &mut ExecContext<'_>) -> Result<bool> {
         let Some((mut reader, level)) = self.pending.pop() else { return Ok(false) };
         let mut table = Table::new(plan, level, cx);
+        let mut projected = vec![Datum::Null; plan.spec.groups];
         while let Some(batch) = reader.next()? {
             cx.cancel.go_on().await?;
             for row in batch.rows() {
-                let (key, row) = row.split_at(plan.key_width);
-                table.feed(plan, key, row, cx)?;
+                let (key, arguments) = row.split_at(plan.key_width);
+                projected.truncate(plan.spec.groups);
+                projected.extend_from_slice(arguments);
+                table.feed(plan, key, &projected, cx)?;
             }
         }
         self.emit(plan, table)?;
@@ -259,20 +260,26 @@ impl HashAggregate {
 impl Operator for HashAggregate {
     async fn next(&mut self, plan: &Plan, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
         let Node::Aggregate(aggregate) = &plan.node else { return Err(mismatch()) };
-        if self.output.is_none() && !self.started {
-            self.started = true;
-            let plan = Prepared::new(aggregate)?;
+        if self.started && self.pending.is_empty() && self.output.as_mut().is_none_or(|groups| groups.peek().is_none()) {
+            return Ok(None);
+        }
+        let plan = Prepared::new(aggregate)?;
+        if !std::mem::replace(&mut self.started, true) {
             self.consume(&plan, cx).await?;
         }
         loop {
-            if let Some(batch) = self.output.as_mut().and_then(Iterator::next) {
+            let mut batch = RowBatch::new(plan.output_width());
+            while let Some((key, states)) = self.output.as_mut().filter(|_| !batch.is_full()).and_then(Iterator::next) {
+                plan.output(&key, states, &mut batch)?;
+            }
+            if !batch.is_empty() {
+                cancel::check()?;
                 return Ok(Some(batch));
             }
-            if self.pending.is_empty() {
+            self.output = None;
+            if !self.next_part(&plan, cx).await? {
                 return Ok(None);
             }
-            let plan = Prepared::new(aggregate)?;
-            self.next_part(&plan, cx).await?;
         }
     }
 }

@@ -21,6 +21,8 @@ use crate::types::Datum;
 
 /// What needs the memory, as an error names it.
 const PARTITION: &str = "A window partition";
+/// Smaller results take memory in proportion to the rows, which are charged. Larger ones, such as arrays, may grow with their frames.
+const SMALL_RESULT_BYTES: usize = 256;
 
 /// State of a `Window`.
 pub(crate) struct Window {
@@ -181,7 +183,9 @@ fn aggregate(
             }
             accumulator.finish()?
         };
-        reservation.require(value::size(&value), PARTITION)?;
+        if value::size(&value) > SMALL_RESULT_BYTES {
+            reservation.require(value::size(&value), PARTITION)?;
+        }
         out.push(value);
     }
     Ok(out)

@@ -60,15 +60,16 @@ pub(in crate::functions) const ENTRIES: &[Entry] = &[
         cancel::catch(|| Datum::Bool(cancel::checked(&keys).all(|k| j.exists(k))))
     }),
     s("jsonb_concat", |_, x| Ok(jb(jsonb(&x[0])?.concat(jsonb(&x[1])?)))),
-    s("jsonb_delete", |_, x| jsonb(&x[0])?.delete_key(text(&x[1])?).map(jb)),
+    s("jsonb_delete", |_, x| {
+        let gone = text(&x[1])?;
+        jsonb(&x[0])?.delete_keys(|key| key == gone).map(jb)
+    }),
     s("jsonb_delete_array", |_, x| {
         if matches!(&x[1], Datum::Array(list) if list.dims.len() > 1) {
             return Err(crate::error::SqlError::new(crate::error::SqlState::ARRAY_SUBSCRIPT_ERROR, "wrong number of array subscripts"));
         }
-        if jsonb(&x[0])?.is_scalar() {
-            return Err(invalid("cannot delete from scalar"));
-        }
-        keys(&x[1])?.iter().try_fold((**jsonb(&x[0])?).clone(), |j, k| cancel::check().and_then(|()| j.delete_key(k))).map(jb)
+        let gone = std::collections::BTreeSet::from_iter(keys(&x[1])?);
+        jsonb(&x[0])?.delete_keys(|key| gone.contains(key)).map(jb)
     }),
     s("jsonb_delete_idx", |_, x| jsonb(&x[0])?.delete_index(i4(&x[1])?.into()).map(jb)),
     s("jsonb_delete_path", |_, x| jsonb(&x[0])?.delete_path(&steps(x, "delete path in")?).map(jb)),

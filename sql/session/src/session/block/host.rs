@@ -137,7 +137,10 @@ impl<'a> BlockHost<'a> {
             Ok(parsed) => {
                 refuse(parsed, true)?;
                 parsed.variables = Some(variables.clone());
-                self.session.plan(parsed, &[], false).await
+                let planned = self.session.plan(parsed, &[], false).await;
+                // They list every variable of the body, so each statement's copy would make a body's memory quadratic.
+                parsed.variables = None;
+                planned
             }
             Err(error) => Err(error.clone()),
         };

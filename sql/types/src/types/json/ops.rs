@@ -96,12 +96,12 @@ impl Jsonb {
             }
         }
     }
-    /// `- key`: removes a key, or the equal strings of an array.
-    pub fn delete_key(&self, key: &str) -> Result<Jsonb> {
+    /// `- key`: removes keys of an object, or strings of an array.
+    pub fn delete_keys(&self, is_gone: impl Fn(&str) -> bool) -> Result<Jsonb> {
         match self {
-            Jsonb::Object(pairs) => Ok(Jsonb::Object(pairs.iter().filter(|(k, _)| **k != *key).cloned().collect())),
+            Jsonb::Object(pairs) => Ok(Jsonb::Object(pairs.iter().filter(|(k, _)| !is_gone(k)).cloned().collect())),
             Jsonb::Array(elements) => {
-                Ok(Jsonb::Array(elements.iter().filter(|e| !matches!(e, Jsonb::String(s) if **s == *key)).cloned().collect()))
+                Ok(Jsonb::Array(elements.iter().filter(|e| !matches!(e, Jsonb::String(s) if is_gone(s))).cloned().collect()))
             }
             _ => Err(invalid("cannot delete from scalar")),
         }
