@@ -117,7 +117,11 @@ impl NodeStatus for Status {
 
     fn metrics(&self) -> Vec<Metric> {
         let mut metrics = store::metrics(&*self.engine);
-        let owners = self.node.lock().as_ref().map(|(node, _)| (node.kv.row_cache_usage().bytes, node.database.compiled_routine_bytes()));
+        let owners = self
+            .node
+            .lock()
+            .as_ref()
+            .map(|(node, _)| (node.kv.row_cache_bytes() + node.kv.column_cache_bytes(), node.database.compiled_routine_bytes()));
         let (row_cache, routines) = owners.unwrap_or_default();
         metrics.extend(self.memory.metrics(row_cache, routines));
         metrics.extend(crate::otlp::metrics());

@@ -211,6 +211,31 @@ fn many_sessions_stay_within_the_budget() -> Result<()> {
 }
 
 #[test]
+fn clients_that_do_not_read_hold_a_batch_each() -> Result<()> {
+    within_budget("unread-results", 358, |port, http| {
+        let mut client = connect(port)?;
+        expect(
+            &mut client,
+            "CREATE TABLE t AS SELECT g AS id, repeat(md5(g::text), 60) AS s FROM generate_series(1, 15000) g; ANALYZE t",
+            "",
+        )?;
+        let mut stalled = Vec::new();
+        for count in 1..=15 {
+            stalled.push(Raw::connect(port)?);
+            stalled[count - 1].send(&query(b"TABLE t"))?;
+            let waiting = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'ClientWrite' AND query = 'TABLE t'";
+            wait_until("the client's socket is full", Duration::from_secs(30), || {
+                expect(&mut client, waiting, &count.to_string()).is_ok()
+            })?;
+        }
+        // Each result has 29 MB.
+        let heap_mib = (metric(http, "meridian_memory_heap_bytes").context("the heap's size")? as u64) >> 20;
+        ensure!(heap_mib < 100, "the heap has {heap_mib} MiB");
+        expect(&mut client, "SELECT count(*) FROM t", "15000")
+    })
+}
+
+#[test]
 fn a_body_with_many_variables_takes_memory_in_proportion() -> Result<()> {
     within_budget("many-variables", 358, |port, _| {
         let each = |pattern: &str| (1..=2000).map(|n| pattern.replace('#', &n.to_string())).collect::<String>();

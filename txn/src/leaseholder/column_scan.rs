@@ -39,6 +39,8 @@ struct Progress<'s> {
     hasher: Hasher,
     newest: Timestamp,
     bytes: u64,
+    /// Bytes of the rows that this page has packed. Rows that are handed over keep their blocks in memory, and no cache may have these.
+    packed_bytes: u64,
     /// Rows looked at, and the work of blocks in rows.
     visits: usize,
     begun: Instant,
@@ -69,8 +71,13 @@ impl Progress<'_> {
         }
     }
 
+    fn hands_rows(&self) -> bool {
+        self.program.handed_bytes() > 0
+    }
+
     fn is_enough(&self) -> bool {
-        self.bytes.max(self.program.handed_bytes()) >= self.scan.limit_bytes || self.visits >= REQUEST_VISITS.get() || self.is_late
+        let held = if self.hands_rows() { self.program.handed_bytes().max(self.packed_bytes) } else { 0 };
+        self.bytes.max(held) >= self.scan.limit_bytes || self.visits >= REQUEST_VISITS.get() || self.is_late
     }
 
     fn check_time(&mut self) {
@@ -120,6 +127,7 @@ impl Leaseholders {
             hasher: Hasher::default(),
             newest: Timestamp::ZERO,
             bytes: 0,
+            packed_bytes: 0,
             visits: 0,
             begun: Instant::now(),
             is_late: false,
@@ -284,9 +292,12 @@ impl Leaseholders {
         if progress.is_roomy && at == Timestamp::MAX {
             packer.keep_all();
         }
+        // A block of a snapshot serves only this page, so it need not be larger.
+        let is_for_page = at < Timestamp::MAX && progress.hands_rows();
+        let bytes_max = if is_for_page { progress.scan.limit_bytes.clamp(1, BLOCK_BYTES as u64) as usize } else { BLOCK_BYTES };
         let (mut rows, mut bytes, mut end) = (0, 0, None);
         mvcc::scan(reader, span, at, Direction::Forward, &mut |key, version| {
-            if rows == most || (most < usize::MAX && bytes >= BLOCK_BYTES) {
+            if rows == most || (most < usize::MAX && bytes >= bytes_max) {
                 end = Some(Key::copy_from_slice(key));
                 return false;
             }
@@ -299,6 +310,7 @@ impl Leaseholders {
         })
         .map_err(storage_error)?;
         progress.visits += rows.max(bytes / VISIT_BYTES);
+        progress.packed_bytes += if fits { bytes as u64 } else { 0 };
         let end = end.unwrap_or_else(|| span.end.clone());
         Ok(fits.then(|| (Packed { block: packer.finish(), newest }, end)))
     }
