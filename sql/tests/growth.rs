@@ -226,3 +226,8 @@ fn grouping_sets_spill_narrow_rows() {
 fn keys_deleted_from_jsonb() {
     assert_linear(250, |n| ("select".into(), format!("select jsonb_object_agg(i, i) - array_agg(i::text) from generate_series(1, {n}) i")));
 }
+
+#[test]
+fn aggregates_of_a_pivot() {
+    assert_linear(50, |n| (items(10), format!("select {} from t", series("sum(b) filter (where a = #)", n, ", "))));
+}

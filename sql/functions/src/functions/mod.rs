@@ -113,6 +113,10 @@ pub trait Accumulator: Send {
     fn merge(&mut self, partial: &[Datum]) -> Result<()>;
     /// The result.
     fn finish(&self) -> Result<Datum>;
+    /// The result, if no row follows. It may take what the state holds instead of copying it.
+    fn into_result(self: Box<Self>) -> Result<Datum> {
+        self.finish()
+    }
     /// Approximate bytes held, for memory limits.
     fn size(&self) -> usize;
     /// For `min` and `max`: how a value compares with the one held that takes its place. They keep one of the least or greatest and nothing else.

@@ -57,7 +57,7 @@ pub fn same(a: &Expr, b: &Expr) -> bool {
     }
 }
 
-fn all_same(a: &[Expr], b: &[Expr]) -> bool {
+pub(crate) fn all_same(a: &[Expr], b: &[Expr]) -> bool {
     a.len() == b.len() && a.iter().zip(b).all(|(a, b)| same(a, b))
 }
 

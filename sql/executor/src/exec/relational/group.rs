@@ -249,7 +249,7 @@ impl CallSpec {
     /// The result.
     pub fn finish(&self, mut state: CallState) -> Result<Datum> {
         self.settle(&mut state)?;
-        state.accumulator.finish()
+        state.accumulator.into_result()
     }
 
     /// The partial state.

@@ -8,7 +8,7 @@ use super::agg;
 use crate::error::{Result, SqlError};
 use crate::functions::args::Entry;
 use crate::functions::json::constructors::{Options, SeenKeys, jsonb_object, null_key};
-use crate::functions::json::{js, key, to_jsonb, write_json};
+use crate::functions::json::{js, key, shared_key, to_jsonb, write_json};
 use crate::functions::{Accumulator, SessionView};
 use crate::types::json::write_string;
 use crate::types::release::Release;
@@ -104,12 +104,14 @@ impl Accumulator for Text {
 }
 
 /// `jsonb` values under construction.
+#[derive(Clone)]
 struct Values {
     types: Vec<DataType>,
     object: bool,
     options: Options,
     seen: bool,
-    items: Vec<Jsonb>,
+    /// Shared with the rows that they came from, until those are dropped.
+    items: Vec<Arc<Jsonb>>,
     pairs: Vec<(Arc<str>, Jsonb)>,
     bytes: usize,
 }
@@ -120,12 +122,15 @@ impl Accumulator for Values {
         let ty = |i: usize| self.types.get(i).copied().unwrap_or(DataType::TEXT);
         let last = args.len() - 1;
         if self.object {
-            let name: Arc<str> = Arc::from(key(io(), ty(last - 1), &args[last - 1], None)?);
+            let name = shared_key(io(), ty(last - 1), &args[last - 1])?;
             let value = to_jsonb(io(), ty(last), &args[last])?;
             self.bytes += name.len() + 32 + value.size();
             self.pairs.push((name, value));
         } else if !(self.options.skips_nulls && args[last].is_null()) {
-            let value = to_jsonb(io(), ty(last), &args[last])?;
+            let value = match &args[last] {
+                Datum::Jsonb(value) => value.clone(),
+                other => Arc::new(to_jsonb(io(), ty(last), other)?),
+            };
             self.bytes += value.size();
             self.items.push(value);
         }
@@ -139,10 +144,13 @@ impl Accumulator for Values {
     }
     fn finish(&self) -> Result<Datum> {
         let _claim = limits::reserve(self.bytes)?;
+        Box::new(self.clone()).into_result()
+    }
+    fn into_result(self: Box<Self>) -> Result<Datum> {
         limits::checked(match (self.seen, self.object) {
             (false, _) => Datum::Null,
-            (true, true) => Datum::Jsonb(Arc::new(jsonb_object(self.pairs.clone(), self.options)?)),
-            (true, false) => Datum::Jsonb(Arc::new(Jsonb::Array(self.items.clone()))),
+            (true, true) => Datum::Jsonb(Arc::new(jsonb_object(self.pairs, self.options)?)),
+            (true, false) => Datum::Jsonb(Arc::new(Jsonb::Array(self.items.into_iter().map(Arc::unwrap_or_clone).collect()))),
         })
     }
     fn size(&self) -> usize {

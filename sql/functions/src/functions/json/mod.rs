@@ -117,6 +117,14 @@ pub(super) fn key(io: Io<'_>, ty: DataType, d: &Datum, position: Option<usize>) 
     }
 }
 
+/// [`key`] for a `jsonb` object, which shares a text instead of copying it.
+pub(super) fn shared_key(io: Io<'_>, ty: DataType, d: &Datum) -> Result<Arc<str>> {
+    match d {
+        Datum::Text(text) if matches!(ty, DataType::TEXT | DataType::UNKNOWN) => Ok(text.clone()),
+        _ => key(io, ty, d, None).map(Arc::from),
+    }
+}
+
 fn even(x: &[Datum]) -> Result<()> {
     if x.len().is_multiple_of(2) {
         return Ok(());
@@ -181,9 +189,9 @@ fn build_object_b(io: Io<'_>, types: &[DataType], x: &[Datum]) -> Result<Datum> 
     for (i, pair) in x.chunks(2).enumerate() {
         let name = match &pair[0] {
             Datum::Null => return err(SqlState::INVALID_PARAMETER_VALUE, format!("argument {}: key must not be null", i * 2 + 1)),
-            d => key(io, type_at(types, i * 2), d, None)?,
+            d => shared_key(io, type_at(types, i * 2), d)?,
         };
-        pairs.push((Arc::from(name), to_jsonb(io, type_at(types, i * 2 + 1), &pair[1])?));
+        pairs.push((name, to_jsonb(io, type_at(types, i * 2 + 1), &pair[1])?));
     }
     Ok(jb(Jsonb::object(pairs)))
 }

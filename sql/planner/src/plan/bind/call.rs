@@ -24,6 +24,7 @@ use crate::grammar::ast_extensions::{Exclusion, FrameEnd};
 use crate::plan::expr::{Expr, FunctionRef};
 use crate::plan::logical::*;
 use crate::plan::node::*;
+use crate::plan::same::all_same;
 use crate::types::casts::CastContext;
 use crate::types::{DataType, Datum};
 
@@ -514,8 +515,13 @@ impl Binder<'_> {
         }
         // The same aggregate twice is computed once, unless its arguments differ each time.
         let is_stable = !call.args.iter().chain(&call.filter).chain(call.order.iter().map(|key| &key.expr)).any(volatile);
-        let printed = format!("{call:?}");
-        if let Some((id, _)) = self.scopes[owner].aggregates.iter().find(|(_, c)| is_stable && format!("{c:?}") == printed) {
+        // Printing is slow, so only calls with the same arguments are compared in full.
+        let is_same = |other: &AggregateCall| {
+            all_same(&other.args, &call.args)
+                && all_same(other.filter.as_slice(), call.filter.as_slice())
+                && format!("{other:?}") == format!("{call:?}")
+        };
+        if let Some((id, _)) = self.scopes[owner].aggregates.iter().find(|(_, c)| is_stable && is_same(c)) {
             let id = *id;
             return Ok(self.column_expr(id));
         }
@@ -705,8 +711,12 @@ impl Binder<'_> {
     /// The column of a window call. The same call twice is one column, which DISTINCT and ORDER BY can share.
     pub(super) fn window_column(&mut self, name: &str, (partition, order, call): (Vec<Expr>, Vec<SortKey>, WindowCall)) -> Expr {
         let printed = format!("{partition:?}{order:?}{call:?}");
-        let is_same =
-            |w: &&PendingWindow| w.call.function == call.function && format!("{:?}{:?}{:?}", w.partition, w.order, w.call) == printed;
+        let is_same = |w: &&PendingWindow| {
+            w.call.function == call.function
+                && all_same(&w.call.args, &call.args)
+                && all_same(&w.partition, &partition)
+                && format!("{:?}{:?}{:?}", w.partition, w.order, w.call) == printed
+        };
         let is_repeatable = !call.args.iter().chain(&call.filter).any(volatile);
         if let Some(col) = self.top().windows.iter().find(is_same).filter(|_| is_repeatable).map(|window| window.col) {
             return self.column_expr(col);

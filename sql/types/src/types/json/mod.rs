@@ -71,14 +71,9 @@ impl Jsonb {
     /// An object in normal form from pairs in the order they were given: the last of equal keys wins.
     pub fn object(mut pairs: Vec<(Arc<str>, Jsonb)>) -> Jsonb {
         pairs.sort_by(|a, b| key_order(&a.0, &b.0));
-        let mut unique: Vec<(Arc<str>, Jsonb)> = Vec::with_capacity(pairs.len());
-        for pair in pairs {
-            match unique.last_mut() {
-                Some(last) if last.0 == pair.0 => *last = pair,
-                _ => unique.push(pair),
-            }
-        }
-        Jsonb::Object(unique)
+        pairs.dedup_by(|later, kept| (later.0 == kept.0).then(|| std::mem::swap(later, kept)).is_some());
+        pairs.shrink_to_fit();
+        Jsonb::Object(pairs)
     }
     /// The value of an object's key.
     pub fn get(&self, key: &str) -> Option<&Jsonb> {

@@ -252,6 +252,7 @@ pub fn to_jsonb(value: &Datum, ty: DataType, io: &Io<'_>) -> Result<Jsonb> {
         Datum::Float4(f) if f.is_finite() => Jsonb::Number(Numeric::parse(&text_form(value, ty, io))?),
         Datum::Float8(f) if f.is_finite() => Jsonb::Number(Numeric::parse(&text_form(value, ty, io))?),
         Datum::Numeric(n) if n.is_finite() => Jsonb::Number((**n).clone()),
+        Datum::Text(text) if matches!(ty, DataType::TEXT | DataType::VARCHAR) => Jsonb::String(text.clone()),
         Datum::Json(s) => parse(s)?,
         Datum::Jsonb(j) => (**j).clone(),
         Datum::Array(a) => array_to_jsonb(a, 0, 0, a.elements.len(), io)?,
