@@ -35,6 +35,8 @@ async fn work((setup, measured): (String, String)) -> f64 {
 /// Eight times the count may take twelve times the work.
 fn assert_linear(count: usize, case: fn(usize) -> (String, String)) {
     simulated(async move {
+        // The first run in a process also builds its static tables.
+        work(case(1)).await;
         let ratio = work(case(8 * count)).await / work(case(count)).await;
         assert!(ratio < 12.0, "{ratio:.1} times the work: {:.200}", case(2).1);
     });
