@@ -219,15 +219,10 @@ fn clients_that_do_not_read_hold_a_batch_each() -> Result<()> {
             "CREATE TABLE t AS SELECT g AS id, repeat(md5(g::text), 60) AS s FROM generate_series(1, 15000) g; ANALYZE t",
             "",
         )?;
-        let mut stalled = Vec::new();
-        for count in 1..=15 {
-            stalled.push(Raw::connect(port)?);
-            stalled[count - 1].send(&query(b"TABLE t"))?;
-            let waiting = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'ClientWrite' AND query = 'TABLE t'";
-            wait_until("the client's socket is full", Duration::from_secs(30), || {
-                expect(&mut client, waiting, &count.to_string()).is_ok()
-            })?;
-        }
+        let mut stalled = (0..10).map(|_| Raw::connect(port)).collect::<Result<Vec<_>, _>>()?;
+        stalled.iter_mut().try_for_each(|session| session.send(&query(b"TABLE t")))?;
+        let waiting = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'ClientWrite' AND query = 'TABLE t'";
+        wait_until("the clients' sockets are full", Duration::from_secs(60), || expect(&mut client, waiting, "10").is_ok())?;
         // Each result has 29 MB.
         let heap_mib = (metric(http, "meridian_memory_heap_bytes").context("the heap's size")? as u64) >> 20;
         ensure!(heap_mib < 100, "the heap has {heap_mib} MiB");

@@ -166,7 +166,7 @@ impl Leaseholders {
     /// Answers up to where.
     fn run_pieces(&self, state: &RangeState, progress: &mut Progress<'_>, pieces: Vec<Piece>, at: Timestamp) -> Result<Key, KvError> {
         let mut done = progress.scan.span.end.clone();
-        for Piece { span, known } in pieces {
+        for Piece { span, known, packing: _packing } in pieces {
             done = match known {
                 Known::New(number) => self.run_new(progress, span, number, at)?,
                 Known::Rows => self.run_uncached(progress, &span, at)?,

@@ -11,7 +11,7 @@
 //! Where a scan had to read rows, what it read is only noted, and the next one packs it. What nobody has read for long goes, and as long as there is no room nothing new is kept.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use meridian_clock::{Timestamp, heavy};
 use meridian_storage::{Key, Span};
@@ -79,6 +79,8 @@ pub enum Known {
 pub(crate) struct Piece {
     pub span: Span,
     pub known: Known,
+    /// If the piece is claimed: while this lives, other scans leave the packing to this one.
+    pub packing: Option<Arc<()>>,
 }
 
 /// The pieces of a scan that ends at `end` instead.
@@ -94,12 +96,20 @@ pub(crate) fn up_to(mut pieces: Vec<Piece>, end: &Key) -> Vec<Piece> {
     pieces
 }
 
+/// A span of which nothing was known, and which a scan is packing.
+#[derive(Debug)]
+struct Claim {
+    number: u64,
+    span: Span,
+    /// [`Piece::packing`]
+    packing: Weak<()>,
+}
+
 /// The stretches of one range, by their first key; they do not overlap.
 #[derive(Debug)]
 pub struct Columns {
     stretches: BTreeMap<Key, Stretch>,
-    /// Spans of which nothing was known and which somebody is packing, by number.
-    claims: Vec<(u64, Span)>,
+    claims: Vec<Claim>,
     next: u64,
     bytes: usize,
     budget: Arc<Budget>,
@@ -116,16 +126,26 @@ impl Columns {
     pub(crate) fn plan(&mut self, span: &Span, at: Timestamp) -> Vec<Piece> {
         let mut pieces = self.pieces(span, at);
         for piece in &mut pieces {
+            if matches!(piece.known, Known::New(_)) && self.is_being_packed(&piece.span.start) {
+                // Otherwise each concurrent scan would hold a whole block of its own.
+                piece.known = Known::Rows;
+            }
             if let Known::New(number) = &mut piece.known {
                 self.next += 1;
                 *number = self.next;
                 if self.claims.len() == CLAIMS_MAX {
                     self.claims.remove(0);
                 }
-                self.claims.push((self.next, piece.span.clone()));
+                let packing = Arc::downgrade(piece.packing.insert(Arc::default()));
+                self.claims.push(Claim { number: self.next, span: piece.span.clone(), packing });
             }
         }
         pieces
+    }
+
+    /// Whether another scan that is under way has claimed this key.
+    fn is_being_packed(&self, key: &Key) -> bool {
+        self.claims.iter().any(|claim| claim.span.contains(key) && claim.packing.strong_count() > 0)
     }
 
     /// Whether there is room for more than what is asked for.
@@ -146,7 +166,7 @@ impl Columns {
             && before.end > span.start
         {
             let end = before.end.clone().min(span.end.clone());
-            pieces.push(Piece { span: Span { start: from, end: end.clone() }, known: Known::Rows });
+            pieces.push(Piece { span: Span { start: from, end: end.clone() }, known: Known::Rows, packing: None });
             from = end;
         }
         for (start, stretch) in self.stretches.range_mut::<Key, _>(&from..&span.end) {
@@ -154,16 +174,16 @@ impl Columns {
                 return pieces;
             }
             if from < *start {
-                pieces.push(Piece { span: Span { start: from, end: start.clone() }, known: Known::New(0) });
+                pieces.push(Piece { span: Span { start: from, end: start.clone() }, known: Known::New(0), packing: None });
             }
             stretch.unread = 0;
             from = stretch.end.clone().min(span.end.clone());
             let usable = stretch.packed.as_ref().is_none_or(|packed| packed.newest <= at) && (room || stretch.packed.is_some());
             let known = if usable && stretch.end <= span.end { Known::Read(stretch.number, stretch.packed.clone()) } else { Known::Rows };
-            pieces.push(Piece { span: Span { start: start.clone(), end: from.clone() }, known });
+            pieces.push(Piece { span: Span { start: start.clone(), end: from.clone() }, known, packing: None });
         }
         if from < span.end {
-            pieces.push(Piece { span: Span { start: from, end: span.end.clone() }, known: Known::New(0) });
+            pieces.push(Piece { span: Span { start: from, end: span.end.clone() }, known: Known::New(0), packing: None });
         }
         pieces
     }
@@ -175,8 +195,8 @@ impl Columns {
 
     /// Ends a claim, and keeps what was packed of it, if it is still there.
     pub(crate) fn keep_new(&mut self, number: u64, packed: Vec<(Span, Packed)>) {
-        let Some(at) = self.claims.iter().position(|(claim, _)| *claim == number) else { return };
-        let (_, claimed) = self.claims.swap_remove(at);
+        let Some(at) = self.claims.iter().position(|claim| claim.number == number) else { return };
+        let claimed = self.claims.swap_remove(at).span;
         for (span, packed) in packed {
             debug_assert!(claimed.covers(&span));
             self.add(span, Some(packed));
@@ -208,8 +228,9 @@ impl Columns {
 
     /// `keys` and what lies in `span` is about to change.
     pub(crate) fn forget(&mut self, keys: &[Key], span: Option<&Span>) {
-        self.claims
-            .retain(|(_, claimed)| !keys.iter().any(|key| claimed.contains(key)) && !span.is_some_and(|span| span.overlaps(claimed)));
+        self.claims.retain(|Claim { span: claimed, .. }| {
+            !keys.iter().any(|key| claimed.contains(key)) && !span.is_some_and(|span| span.overlaps(claimed))
+        });
         if self.stretches.is_empty() {
             return;
         }
@@ -341,6 +362,16 @@ mod tests {
         let newest = rows.iter().map(|(_, at)| *at).max().unwrap_or(0);
         let lean = Block { content: Arc::new(rows.clone()), bytes: 60, lean: None };
         Packed { block: Block { bytes: 100, lean: Some(Arc::new(lean.clone())), ..lean }, newest: Timestamp::from_raw(newest) }
+    }
+
+    #[test]
+    fn one_scan_at_a_time_packs_a_span() {
+        let mut columns = Columns::new(Arc::default());
+        let mut plan = |from| columns.plan(&span(from, 50), Timestamp::from_raw(1));
+        let first = plan(10);
+        assert!(matches!((&first[0].known, &plan(20)[0].known), (Known::New(_), Known::Rows)));
+        drop(first);
+        assert!(matches!(plan(20)[0].known, Known::New(_)));
     }
 
     #[derive(Clone, Debug)]
