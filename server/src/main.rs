@@ -30,6 +30,8 @@ fn main() -> ExitCode {
         eprintln!("meridian: starting the thread that writes the log: {error}");
         return ExitCode::FAILURE;
     }
+    // Dropped after the runtime, whose tasks start the reads.
+    let _disk_reads = meridian_txn::DiskReadGuard;
     // Two at least: one may be waiting for a quick disk (`LogWriter::sync_pending`). More than cores would make every read dearer.
     let threads = std::thread::available_parallelism().map_or(2, |cores| cores.get().max(2));
     let runtime =

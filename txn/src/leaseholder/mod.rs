@@ -69,7 +69,7 @@ mod paced;
 mod page_writes;
 mod range;
 mod read;
-mod read_pool;
+pub(crate) mod read_pool;
 mod recent;
 mod records;
 mod row_handover;

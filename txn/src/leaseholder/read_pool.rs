@@ -1,4 +1,7 @@
 //! The threads that load the blocks which evaluations have missed.
+//!
+//! They do nothing else. A thread of the main runtime's blocking pool also takes turns as a worker, and then keeps allocator pages of every size:
+//! several MiB for each thread, outside the memory budget.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -8,7 +11,7 @@ use meridian_clock::heavy;
 use meridian_storage::Engine;
 use meridian_storage::disk_reads::{self, DiskReads};
 use parking_lot::Mutex;
-use tokio::runtime::Handle;
+use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::oneshot;
 
 use super::misses::Miss;
@@ -18,7 +21,29 @@ const THREADS_MAX: usize = 128;
 /// Reads that one request has in flight.
 const THREADS_PER_LOAD: usize = 32;
 
-/// The threads are those of tokio's blocking pool, which ends them when they are idle.
+/// A runtime without tasks. Its blocking pool has the threads, and ends them when they are idle.
+static THREADS: Mutex<Option<Runtime>> = Mutex::new(None);
+
+/// Dropping this waits for the loads in flight, so that the process does not exit in the middle of a read.
+#[derive(Debug)]
+pub struct DiskReadGuard;
+
+impl Drop for DiskReadGuard {
+    fn drop(&mut self) {
+        let threads = THREADS.lock().take();
+        drop(threads);
+    }
+}
+
+fn threads() -> std::io::Result<Handle> {
+    let mut threads = THREADS.lock();
+    let runtime = match &mut *threads {
+        Some(runtime) => runtime,
+        none => none.insert(Builder::new_current_thread().max_blocking_threads(THREADS_MAX).thread_name("disk-read").build()?),
+    };
+    Ok(runtime.handle().clone())
+}
+
 #[derive(Default)]
 pub(super) struct ReadPool {
     state: Mutex<State>,
@@ -72,7 +97,10 @@ impl ReadPool {
             started
         };
         let workers: Vec<Worker> = (0..started).map(|_| Worker(Some(self.clone()))).collect();
-        let start = move || workers.into_iter().for_each(|worker| drop(tokio::task::spawn_blocking(|| worker.run())));
+        let start = move || match threads() {
+            Ok(threads) => workers.into_iter().for_each(|worker| drop(threads.spawn_blocking(|| worker.run()))),
+            Err(error) => tracing::warn!(%error, "no threads for disk reads: each request reads its blocks itself"),
+        };
         if heavy::is_heavy() {
             // A new thread would inherit this one's low priority.
             runtime.spawn(async move { start() });
