@@ -88,6 +88,14 @@ impl Client {
         }
     }
 
+    /// Replaces the time limit of one answer, for a statement that queues behind many others.
+    ///
+    /// # Errors
+    /// The socket refuses the limit.
+    pub fn set_read_timeout(&self, limit: Duration) -> io::Result<()> {
+        self.stream.get_ref().set_read_timeout(Some(limit))
+    }
+
     /// Runs `sql` with the simple protocol.
     pub fn simple(&mut self, sql: &str) -> io::Result<Answer> {
         self.send(b'Q', |body| put_text(body, sql))?;

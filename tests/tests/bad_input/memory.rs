@@ -197,6 +197,8 @@ fn many_sessions_stay_within_the_budget() -> Result<()> {
         )?;
         sessions.iter_mut().try_for_each(|session| expect(session, "SELECT f()", "1"))?;
 
+        // The last report waits for all others.
+        sessions.iter().try_for_each(|session| session.set_read_timeout(Duration::from_secs(300)))?;
         // Together these reports need several times the budget. The planner underestimates the second, so that one runs out of memory and runs again.
         let report = "SELECT jsonb_array_length(jsonb_agg(t ORDER BY s)) FROM t";
         for report in [report, &format!("{report} WHERE id + 0 = id AND id * 1 = id")] {
