@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   first scan     *claims* what nobody knows, packs the newest versions there into blocks of some thousand rows (`column_scan.rs`), and runs over those
+//!   meanwhile      other scans that begin in that claim read from the engine, and keep nothing
 //!   from then on   blocks
 //!   any write      cuts the stretches and claims that its latches touch: the next scan packs anew there
 //! ```
