@@ -11,6 +11,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use meridian_txn::api::{LockMode, ObjectLock};
+use smallvec::{SmallVec, smallvec};
 
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
 use crate::catalog::object_locks::Target;
@@ -216,12 +217,18 @@ impl Asking {
     pub fn finish(mut self, cols: &[ColInfo]) -> Asked {
         self.reads.sort_unstable();
         self.reads.dedup();
-        for read in &self.reads {
-            let Some((_, number)) = cols.get(*read).and_then(|info| info.origin) else { continue };
-            let Some(place) = self.places.iter_mut().rev().find(|place| place.columns.iter().any(|own| own.contains(read))) else {
-                continue;
-            };
-            for wanted in &mut place.wanted {
+        // For each read, the last place that has its column.
+        let mut owners: SmallVec<[Option<usize>; 32]> = smallvec![None; self.reads.len()];
+        for (at, place) in self.places.iter().enumerate() {
+            for own in &place.columns {
+                let first = self.reads.partition_point(|read| *read < own.start);
+                let count = self.reads[first..].partition_point(|read| *read < own.end);
+                owners[first..first + count].fill(Some(at));
+            }
+        }
+        for (read, owner) in self.reads.iter().zip(owners) {
+            let (Some((_, number)), Some(owner)) = (cols.get(*read).and_then(|info| info.origin), owner) else { continue };
+            for wanted in &mut self.places[owner].wanted {
                 wanted.need |= Privileges::SELECT;
                 let number = number.unsigned_abs().into();
                 match &wanted.numbers {

@@ -3,6 +3,7 @@
 //! While it is bound, the scope on top of the stack holds the items that came before: LATERAL subqueries and functions see them, plain
 //! subqueries do not.
 
+use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
 use sqlparser::ast::{self, JoinConstraint, JoinOperator, Spanned, TableFactor, TableSampleKind, TableWithJoins};
@@ -589,7 +590,13 @@ impl Binder<'_> {
         if self.view_depth >= MAX_VIEW_DEPTH {
             return Err(SqlError::new(SqlState::STATEMENT_TOO_COMPLEX, format!("views are nested more than {MAX_VIEW_DEPTH} deep")));
         }
-        let parsed = crate::front::parse_one(&view.query)?.ok_or_else(|| SqlError::internal("a view without a query"))?;
+        let parsed = match self.view_queries.entry(relation.id) {
+            Entry::Occupied(known) => known.get().clone(),
+            Entry::Vacant(new) => {
+                let parsed = crate::front::parse_one(&view.query)?.ok_or_else(|| SqlError::internal("a view without a query"))?;
+                new.insert(Arc::new(parsed)).clone()
+            }
+        };
         let crate::front::Statement::Query { ast, .. } = &parsed.statement else {
             return Err(SqlError::internal("a view that is no query"));
         };
@@ -607,7 +614,11 @@ impl Binder<'_> {
         let site = std::mem::take(&mut self.site);
         // The view's own query was within the limit of nesting, and `MAX_VIEW_DEPTH` bounds the chain.
         let depth = std::mem::take(&mut self.expr_depth);
-        let result = self.among_casts(|binder| binder.query(query));
+        let result = match &self.recording {
+            // The written text has expanded its views already. The check of its stored form needs only their columns.
+            Some(recording) if recording.is_check => Ok(self.without_rows(view)),
+            _ => self.among_casts(|binder| binder.query(query)),
+        };
         (self.site, self.expr_depth) = (site, depth);
         self.asked.in_name_of(around);
         self.view_depth -= 1;
@@ -645,6 +656,12 @@ impl Binder<'_> {
             presence: Default::default(),
         };
         Ok((rel, entry))
+    }
+
+    /// An empty relation with the columns of a view.
+    fn without_rows(&mut self, view: &ViewDescriptor) -> (Rel, Vec<(ColId, String)>) {
+        let output: Vec<_> = view.columns.iter().map(|c| (self.column(c.name.clone(), c.ty, c.typmod), c.name.clone())).collect();
+        (Rel::Empty { cols: output.iter().map(|(id, _)| *id).collect() }, output)
     }
 
     /// `SELECT last_value, log_cnt, is_called FROM s`

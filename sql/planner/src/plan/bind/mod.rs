@@ -271,6 +271,8 @@ pub struct Binder<'a> {
     pub(super) notices: Vec<SqlError>,
     pub(super) view_depth: usize,
     pub(super) view_references: usize,
+    /// The queries of the views that are named so far, so that each is parsed once.
+    pub(super) view_queries: FxHashMap<Oid, std::sync::Arc<crate::front::Parsed>>,
     pub(super) expr_depth: usize,
     /// Locking clauses of the query whose FROM is being bound.
     pub(super) from_locks: Vec<locking::LockingClause>,
@@ -369,6 +371,7 @@ impl<'a> Binder<'a> {
             notices: Vec::new(),
             view_depth: 0,
             view_references: 0,
+            view_queries: FxHashMap::default(),
             expr_depth: 0,
             from_locks: Vec::new(),
             pushed_locks: Vec::new(),
