@@ -185,6 +185,8 @@ thresholds! {
     SORTED_COLUMN_ROWS: usize = 8192, 16;
     /// Rows that are sorted together, however little memory there is.
     SORTED_TOGETHER_ROWS: usize = 1024, 16;
+    /// Rows from which a sort compares abbreviated keys first.
+    ABBREVIATED_SORT_ROWS: usize = 128, 2;
     /// Estimated rows from which the input of an ordered aggregate is sorted first.
     PRESORTED_ROWS: f64 = 2000.0, 10.0;
     /// The largest offset of a window function that is computed while rows stream past.
@@ -283,6 +285,8 @@ thresholds! {
     EXACT_CONSTRAINT_READS: usize = 200_000, 8;
     /// Reads of a snapshot that are recorded one by one. Later ones widen one span for each index.
     EXACT_SNAPSHOT_READS: usize = 256, 4;
+    /// Deletes in the write buffer from which scans follow an index of its other keys.
+    BUFFERED_DELETES: usize = 1024, 1;
     /// Spans of spilled writes above which one span around all of them is resolved.
     SPILLED_SPANS: usize = 256, 4;
     /// Spilled writes that one page of a scan covers.

@@ -9,10 +9,16 @@
 //!   a      put x             ·        put y             rollback to 3  ⇒  a = x, b = z, nothing else
 //!   b               put z    ·                 delete
 //! ```
+//!
+//! A transaction that fills and empties a table in a loop collects deleted keys, and each scan would pass them all. So once there are many, the buffer
+//! also keeps an index of the keys that are not deleted, and scans follow that.
 
-use std::collections::{BTreeMap, btree_map};
+use std::collections::{BTreeMap, BTreeSet, btree_map};
+use std::ops::Bound;
 
 use bytes::Bytes;
+use itertools::Either;
+use meridian_clock::thresholds::BUFFERED_DELETES;
 use meridian_storage::{Key, Span};
 use smallvec::SmallVec;
 
@@ -35,6 +41,12 @@ pub(crate) struct WriteBuffer {
     pub(super) statement: u64,
     savepoints: Vec<u64>,
     bytes: usize,
+    /// The deletes since the last drain.
+    deletes: usize,
+    /// The sequence number of the last delete.
+    last_delete: u64,
+    /// The keys whose last write has a value. See [`WriteBuffer::prepare_scan`].
+    live: Option<BTreeSet<Key>>,
 }
 
 /// The writes of one key that leave the buffer.
@@ -53,6 +65,17 @@ pub(crate) struct Drained {
 /// What a key costs beside its bytes, about.
 const OVERHEAD_BYTES: usize = 96;
 
+fn bounds(span: &Span) -> (Bound<&[u8]>, Bound<&[u8]>) {
+    (Bound::Included(&span.start[..]), Bound::Excluded(if span.is_empty() { &span.start[..] } else { &span.end[..] }))
+}
+
+/// Records in the index of live keys, if there is one, whether `key` has a value now.
+fn index(live: &mut Option<BTreeSet<Key>>, key: &Key, has_value: bool) {
+    if let Some(live) = live {
+        _ = if has_value { live.insert(key.clone()) } else { live.remove(key) };
+    }
+}
+
 impl WriteBuffer {
     /// Reads see everything written so far.
     pub fn begin_statement(&mut self) {
@@ -66,19 +89,28 @@ impl WriteBuffer {
         // Without a savepoint nothing can be rolled back, so nothing is noted.
         let undone = (!self.savepoints.is_empty()).then(|| key.clone());
         let mut of_key = self.keys.entry(key);
-        if let btree_map::Entry::Occupied(known) = &mut of_key {
-            if expect == Expect::Absent && known.get().last().is_some_and(|last| last.value.is_some()) {
-                return Err(KvError::KeyExists { key: known.key().clone() });
-            }
-            if let Some(last) = known.get_mut().last_mut().filter(|last| last.seq > mark) {
-                // No reader and no savepoint can tell the two apart. What the first expected of the store still holds.
-                let before = last.value.as_ref().map_or(0, Bytes::len);
-                self.bytes = (self.bytes + value.as_ref().map_or(0, Bytes::len)).saturating_sub(before);
-                last.value = value;
-                return Ok(());
-            }
+        if let btree_map::Entry::Occupied(known) = &of_key
+            && expect == Expect::Absent
+            && known.get().last().is_some_and(|last| last.value.is_some())
+        {
+            return Err(KvError::KeyExists { key: known.key().clone() });
+        }
+        index(&mut self.live, of_key.key(), value.is_some());
+        self.deletes += usize::from(value.is_none());
+        if let btree_map::Entry::Occupied(known) = &mut of_key
+            && let Some(last) = known.get_mut().last_mut().filter(|last| last.seq > mark)
+        {
+            // No reader and no savepoint can tell the two apart. What the first expected of the store still holds.
+            let before = last.value.as_ref().map_or(0, Bytes::len);
+            self.bytes = (self.bytes + value.as_ref().map_or(0, Bytes::len)).saturating_sub(before);
+            self.last_delete = self.last_delete.max(if value.is_none() { last.seq } else { 0 });
+            last.value = value;
+            return Ok(());
         }
         self.seq += 1;
+        if value.is_none() {
+            self.last_delete = self.seq;
+        }
         self.bytes += size;
         of_key.or_default().push(Entry { seq: self.seq, value, expect });
         self.undo.extend(undone.map(|key| (self.seq, key)));
@@ -105,14 +137,14 @@ impl WriteBuffer {
             drained.push(Drained { key, expect, seq, value, history: entries.into_iter().map(|entry| (entry.seq, entry.value)).collect() });
         }
         self.keys = kept.into_iter().collect();
+        (self.deletes, self.live) = (0, None);
         self.undo.retain(|(_, key)| self.keys.contains_key(key));
         drained
     }
 
     /// Whether a savepoint is open or something in `span` waits to be written at the commit: then rows there cannot be laid early.
     pub(crate) fn keeps_back(&self, span: &Span) -> bool {
-        let bounds = (std::ops::Bound::Included(&span.start[..]), std::ops::Bound::Excluded(&span.end[..]));
-        !self.savepoints.is_empty() || self.keys.range::<[u8], _>(bounds).any(|(_, entries)| !entries.is_empty())
+        !self.savepoints.is_empty() || self.keys.range::<[u8], _>(bounds(span)).any(|(_, entries)| !entries.is_empty())
     }
 
     /// The own value of `key` that a read sees, if it sees one. `all`: locking reads see the present statement's writes too.
@@ -129,10 +161,32 @@ impl WriteBuffer {
 
     /// The own values in `span` that a read sees, ascending.
     pub fn range<'a>(&'a self, span: &Span, all: bool) -> impl DoubleEndedIterator<Item = (&'a Key, &'a Option<Bytes>)> + use<'a> {
-        let bounds = if span.is_empty() { (span.start.clone(), span.start.clone()) } else { (span.start.clone(), span.end.clone()) };
-        self.keys
-            .range::<[u8], _>((std::ops::Bound::Included(&bounds.0[..]), std::ops::Bound::Excluded(&bounds.1[..])))
-            .filter_map(move |(key, entries)| self.pick(entries, all).map(|value| (key, value)))
+        self.keys.range::<[u8], _>(bounds(span)).filter_map(move |(key, entries)| self.pick(entries, all).map(|value| (key, value)))
+    }
+
+    /// Builds the index of live keys if the buffer has many deletes.
+    pub fn prepare_scan(&mut self) {
+        if self.live.is_none() && self.deletes >= BUFFERED_DELETES.get() {
+            self.live = Some(self.finals().filter(|(_, value, _)| value.is_some()).map(|(key, ..)| key.clone()).collect());
+        }
+    }
+
+    /// The index, if it has every key whose value a read sees. It lacks those that were deleted after the read's statement began.
+    fn live_keys(&self, all: bool) -> Option<&BTreeSet<Key>> {
+        self.live.as_ref().filter(|_| all || self.last_delete <= self.statement)
+    }
+
+    /// [`WriteBuffer::range`] without the deletes for which [`WriteBuffer::omits`] holds.
+    pub fn scan<'a>(&'a self, span: &Span, all: bool) -> impl DoubleEndedIterator<Item = (&'a Key, &'a Option<Bytes>)> + use<'a> {
+        match self.live_keys(all) {
+            Some(live) => Either::Left(live.range::<[u8], _>(bounds(span)).filter_map(move |key| Some((key, self.visible(key, all)?)))),
+            None => Either::Right(self.range(span, all)),
+        }
+    }
+
+    /// Whether a read sees `key` as deleted, although [`WriteBuffer::scan`] may not yield it.
+    pub fn omits(&self, key: &[u8], all: bool) -> bool {
+        self.live_keys(all).is_some() && self.visible(key, all).is_some_and(Option::is_none)
     }
 
     /// How many of the first `most` own values in `span` are deletes.
@@ -185,6 +239,7 @@ impl WriteBuffer {
                 if let Some(entry) = entries.pop() {
                     self.bytes = self.bytes.saturating_sub(key.len() + entry.value.map_or(0, |v| v.len()) + OVERHEAD_BYTES);
                 }
+                index(&mut self.live, &key, entries.last().is_some_and(|last| last.value.is_some()));
                 if entries.is_empty() {
                     self.keys.remove(&key);
                 }
@@ -239,6 +294,7 @@ mod tests {
         Savepoint,
         Rollback(usize),
         Release(usize),
+        Index,
     }
 
     fn op() -> impl Strategy<Value = Op> {
@@ -250,6 +306,7 @@ mod tests {
             3 => Just(Op::Savepoint),
             3 => any::<usize>().prop_map(Op::Rollback),
             1 => any::<usize>().prop_map(Op::Release),
+            1 => Just(Op::Index),
         ]
     }
 
@@ -264,6 +321,17 @@ mod tests {
         assert!(buffer.keeps_back(&Span::all()));
         buffer.release(own);
         assert!(!buffer.keeps_back(&Span::all()));
+    }
+
+    #[test]
+    fn a_scan_does_not_pass_many_deleted_keys() {
+        let mut buffer = WriteBuffer::default();
+        for n in 0..=BUFFERED_DELETES.get() {
+            buffer.write(Key::from(n.to_be_bytes().to_vec()), (n == 0).then(Bytes::new), Expect::AsRead).unwrap();
+        }
+        buffer.begin_statement();
+        buffer.prepare_scan();
+        assert_eq!(buffer.scan(&Span::all(), false).count(), 1);
     }
 
     proptest! {
@@ -308,11 +376,17 @@ mod tests {
                         buffer.release(gone);
                         prop_assert!(buffer.rollback_to(gone).is_err());
                     }
+                    Op::Index => { buffer.deletes = BUFFERED_DELETES.get(); buffer.prepare_scan(); }
                     Op::Rollback(_) | Op::Release(_) => {}
                 }
                 let see = |all: bool| -> Map { buffer.range(&Span::all(), all).map(|(k, v)| (k[0], v.as_ref().map(|v| v[0]))).collect() };
                 prop_assert_eq!(see(true), now.clone());
                 prop_assert_eq!(see(false), at_statement.clone());
+                for all in [false, true] {
+                    let scanned = buffer.scan(&Span::all(), all).map(|(k, v)| (k[0], v.as_ref().map(|v| v[0])));
+                    let omitted = (0..5u8).filter(|k| buffer.omits(&[*k], all)).map(|k| (k, None));
+                    prop_assert_eq!(scanned.chain(omitted).collect::<Map>(), see(all));
+                }
                 for k in 0..5u8 {
                     prop_assert_eq!(buffer.visible(&[k], false).map(|v| v.as_ref().map(|v| v[0])), at_statement.get(&k).copied());
                 }

@@ -476,6 +476,7 @@ impl Txn {
 
     pub(super) async fn fetch_page(&mut self, scan: Scan, rows: LockedRows) -> Result<Page, KvError> {
         self.check_lock(scan.lock.as_ref())?;
+        self.buffer.prepare_scan();
         if let Some(page) = self.scan_private(&scan)? {
             return Ok(page);
         }
@@ -540,10 +541,11 @@ impl Txn {
             if of_snapshot && reply.newest > self.read_ts {
                 Box::pin(self.keep_snapshot_rows(&part, &stretch, &mut reply)).await?;
             }
-            let rows = self.take_page(&part, &stretch, reply, self.check_for(explicit), &mut moved_to)?;
+            let mut rows = self.take_page(&part, &stretch, reply, self.check_for(explicit), &mut moved_to)?;
             let from = page.rows.len();
             let cut = if overlay {
                 self.note_overlaid_span(&stretch);
+                rows.retain(|(key, _)| !self.buffer.omits(key, explicit));
                 let own = self.own_writes(&stretch, scan.direction, explicit, spilled);
                 self.overlay(&scan, own, rows, there, &mut page)?
             } else {
@@ -690,6 +692,7 @@ impl Txn {
     }
 
     /// The own writes in `stretch` in the order of a scan: those of the buffer, and the `spilled` ones that it does not replace.
+    /// The caller removes the stored rows for which `WriteBuffer::omits` holds.
     pub(super) fn own_writes<'a>(
         &'a self,
         stretch: &Span,
@@ -697,8 +700,9 @@ impl Txn {
         all: bool,
         spilled: &'a [SpilledRow],
     ) -> impl Iterator<Item = (&'a Key, &'a Option<Bytes>)> + use<'a> {
-        let (is_forward, buffered) = (direction == Direction::Forward, self.buffer.range(stretch, all));
-        let mut spilled: Vec<_> = spilled.iter().filter(|row| stretch.contains(&row.key)).map(|row| (&row.key, &row.value)).collect();
+        let (is_forward, buffered) = (direction == Direction::Forward, self.buffer.scan(stretch, all));
+        let is_shown = |row: &&SpilledRow| stretch.contains(&row.key) && !self.buffer.omits(&row.key, all);
+        let mut spilled: Vec<_> = spilled.iter().filter(is_shown).map(|row| (&row.key, &row.value)).collect();
         spilled.sort_by(|a, b| if is_forward { a.0.cmp(b.0) } else { b.0.cmp(a.0) });
         let buffered = if is_forward { Either::Left(buffered) } else { Either::Right(buffered.rev()) };
         buffered.merge_by(spilled, move |a, b| if is_forward { a.0 <= b.0 } else { a.0 >= b.0 }).dedup_by(|a, b| a.0 == b.0)
