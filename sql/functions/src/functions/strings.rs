@@ -181,6 +181,12 @@ fn format(ctx: &EvalContext<'_>, types: &[DataType], x: &[Datum]) -> Result<Datu
     Ok(txt(out))
 }
 
+fn md5_hex(input: &[u8]) -> Result<Datum> {
+    let mut digits = [0; 32];
+    hex::encode_to_slice(md5::compute(input).0, &mut digits).map_err(|error| SqlError::internal(error.to_string()))?;
+    Ok(txt(str::from_utf8(&digits).unwrap_or_default()))
+}
+
 fn encode(b: &[u8], how: &str) -> Result<Datum> {
     Ok(txt(match how.to_ascii_lowercase().as_str() {
         "hex" => hex::encode(b),
@@ -400,8 +406,8 @@ pub(super) const ENTRIES: &[Entry] = &[
     s("pg_num_nonnulls", |_, x| nulls(x, false)),
     s("binary_encode", |_, x| encode(bytes(&x[0])?, text(&x[1])?)),
     s("binary_decode", |_, x| decode(text(&x[0])?, text(&x[1])?)),
-    s("md5_text", |_, x| Ok(txt(hex::encode(md5::compute(text(&x[0])?).0)))),
-    s("md5_bytea", |_, x| Ok(txt(hex::encode(md5::compute(bytes(&x[0])?).0)))),
+    s("md5_text", |_, x| md5_hex(text(&x[0])?.as_bytes())),
+    s("md5_bytea", |_, x| md5_hex(bytes(&x[0])?)),
     s("sha224_bytea", |_, x| Ok(Datum::Bytea(sha2::Sha224::digest(bytes(&x[0])?).as_slice().into()))),
     s("sha256_bytea", |_, x| Ok(Datum::Bytea(sha2::Sha256::digest(bytes(&x[0])?).as_slice().into()))),
     s("sha384_bytea", |_, x| Ok(Datum::Bytea(sha2::Sha384::digest(bytes(&x[0])?).as_slice().into()))),

@@ -241,6 +241,11 @@ impl Rest {
         Some(rows)
     }
 
+    /// Keeps the rows of `columns` from row `from` on.
+    pub(crate) fn keep(&mut self, columns: ColumnBatch, from: usize) {
+        self.0 = (from < columns.len).then_some((columns, from));
+    }
+
     /// The first rows of a batch; the others are left.
     pub(crate) fn unpack(&mut self, batch: Batch) -> RowBatch {
         match batch {

@@ -19,6 +19,7 @@ use super::{Builder, ColumnBatch, NONE};
 use crate::error::Result;
 use crate::exec::cancel;
 use crate::exec::memory::Reservation;
+use crate::exec::relational::abbreviated_keys::first_bytes;
 use crate::exec::relational::sort::Order;
 use crate::types::{Datum, ordering};
 
@@ -225,13 +226,7 @@ impl<'k> Words<'k> {
             Values::Floats(values) => ascending(values[row]),
             // The rank knows of the direction.
             Values::Coded { codes, .. } => return Some(self.ranks[codes[row] as usize]),
-            Values::Texts(strings) => {
-                let string = if self.blank_padded { without_blanks(strings.get(row)) } else { strings.get(row) };
-                let mut first = [0; 8];
-                let n = string.len().min(8);
-                first[..n].copy_from_slice(&string[..n]);
-                u64::from_be_bytes(first)
-            }
+            Values::Texts(strings) => first_bytes(if self.blank_padded { without_blanks(strings.get(row)) } else { strings.get(row) }),
             Values::Datums(_) => return Some(0),
         };
         Some(if self.descending { !word } else { word })

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use super::sort::{Order, compare_orders};
+use super::abbreviated_keys::sorted_numbers;
+use super::sort::Order;
 use crate::error::Result;
 use crate::exec::value;
 use crate::types::{DataType, Datum, ordering};
@@ -38,8 +39,8 @@ impl Rows {
     fn push(&mut self, order: &[Datum], args: &[Datum]) -> usize {
         self.datums.extend_from_slice(order);
         self.datums.extend_from_slice(args);
-        // With its number, when they are sorted.
-        value::row_size(order) + value::row_size(args) + size_of::<u32>()
+        // With its number and abbreviated key, when they are sorted.
+        value::row_size(order) + value::row_size(args) + size_of::<(u64, u32)>()
     }
 
     fn row(&self, number: u32) -> &[Datum] {
@@ -48,8 +49,7 @@ impl Rows {
 
     /// Gives the arguments in order; equal rows stay as they came.
     fn give(&self, orders: &[Order], give: &mut dyn FnMut(&[Datum]) -> Result<()>) -> Result<()> {
-        let mut numbers: Vec<u32> = (0..(self.datums.len() / self.width) as u32).collect();
-        ordering::sort_by(&mut numbers, ordering::may_cycle(&self.datums), |a, b| compare_orders(orders, self.row(*a), self.row(*b)))?;
+        let numbers = sorted_numbers(orders, self.datums.len() / self.width, |number| self.row(number))?;
         numbers.into_iter().try_for_each(|number| give(&self.row(number)[orders.len()..]))
     }
 }

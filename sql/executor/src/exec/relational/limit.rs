@@ -6,6 +6,7 @@ use super::basic::mismatch;
 use super::sort::{compare_keys, key_exprs};
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::batch::RowBatch;
+use crate::exec::columns::{Batch, Rest};
 use crate::exec::context::ExecContext;
 use crate::exec::{Operator, subquery};
 use crate::plan::expr::Expr;
@@ -36,6 +37,8 @@ pub(crate) struct Limit {
     input: Box<dyn Operator>,
     started: bool,
     skip: u64,
+    /// The rows behind the offset, of the batch in which it has ended.
+    rest: Rest,
     left: Option<u64>,
     /// Keys of the last row within the limit, while its peers are still let through.
     ties: Option<Vec<Datum>>,
@@ -45,7 +48,7 @@ pub(crate) struct Limit {
 impl Limit {
     /// Over an input.
     pub fn new(input: Box<dyn Operator>) -> Self {
-        Limit { input, started: false, skip: 0, left: None, ties: None, done: false }
+        Limit { input, started: false, skip: 0, rest: Rest::default(), left: None, ties: None, done: false }
     }
 }
 
@@ -72,17 +75,12 @@ impl Operator for Limit {
         while !self.done {
             let asked = cx.pace;
             cx.pace.wanted = self.wanted(asked.wanted);
-            let next = self.input.next(input, cx).await;
+            let next = self.next_behind_offset(input, cx).await;
             cx.pace = asked;
             let Some(mut batch) = next? else {
                 self.done = true;
                 break;
             };
-            if self.skip > 0 {
-                let skipped = self.skip.min(batch.len as u64);
-                batch.skip(skipped as usize);
-                self.skip -= skipped;
-            }
             if batch.is_empty() {
                 continue;
             }
@@ -104,11 +102,34 @@ impl Operator for Limit {
     }
 
     fn exhausted(&self) -> bool {
-        self.done || self.started && self.input.exhausted()
+        self.done || self.started && self.rest.is_empty() && self.input.exhausted()
     }
 }
 
 impl Limit {
+    /// The next rows of the input, without those that OFFSET skips. Skipped rows that come in columns are never unpacked.
+    async fn next_behind_offset(&mut self, input: &Plan, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
+        if let Some(rows) = self.rest.take() {
+            return Ok(Some(rows));
+        }
+        if self.skip == 0 {
+            return self.input.next(input, cx).await;
+        }
+        let Some(batch) = self.input.next_batch(input, cx).await? else { return Ok(None) };
+        let skipped = self.skip.min(batch.len() as u64);
+        self.skip -= skipped;
+        Ok(Some(match batch {
+            Batch::Rows(mut rows) => {
+                rows.skip(skipped as usize);
+                rows
+            }
+            Batch::Columns(columns) => {
+                self.rest.keep(columns, skipped as usize);
+                self.rest.take().unwrap_or_default()
+            }
+        }))
+    }
+
     /// How many rows the input is asked for, if the consumer takes `asked` of them. Rows that OFFSET skips count, too, and are locked if the input locks.
     fn wanted(&self, asked: u64) -> u64 {
         let rows = match (self.left, &self.ties) {

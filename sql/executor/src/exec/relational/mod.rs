@@ -1,5 +1,6 @@
 //! The operators between scans and the client.
 
+pub(super) mod abbreviated_keys;
 pub(super) mod adaptive_join;
 pub mod aggregate;
 pub mod basic;

@@ -10,8 +10,9 @@ use std::cmp::Ordering;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use meridian_clock::thresholds::{self, MERGED_RUNS, TOP_SORT_ROWS, Threshold};
+use meridian_clock::thresholds::{self, ABBREVIATED_SORT_ROWS, MERGED_RUNS, TOP_SORT_ROWS, Threshold};
 
+use super::abbreviated_keys::sorted_numbers;
 use super::basic::mismatch;
 use super::limit::count_of;
 use super::merge_runs::Merge;
@@ -193,9 +194,14 @@ impl Sorter {
     }
 
     fn sort_rows(&mut self) -> Result<()> {
-        let (orders, rows) = (&self.orders, &mut self.rows);
-        let may_cycle = ordering::may_cycle(rows.iter().flat_map(|row| row.iter().take(orders.len())));
-        ordering::sort_by(rows, may_cycle, |a, b| compare_orders(orders, a, b))
+        if self.rows.len() < ABBREVIATED_SORT_ROWS.get() {
+            let (orders, rows) = (&self.orders, &mut self.rows);
+            let may_cycle = ordering::may_cycle(rows.iter().flat_map(|row| row.iter().take(orders.len())));
+            return ordering::sort_by(rows, may_cycle, |a, b| compare_orders(orders, a, b));
+        }
+        let numbers = sorted_numbers(&self.orders, self.rows.len(), |number| &self.rows[number as usize][..])?;
+        self.rows = numbers.into_iter().map(|number| std::mem::take(&mut self.rows[number as usize])).collect();
+        Ok(())
     }
 
     fn cut(&mut self, limit: usize) -> Result<()> {
