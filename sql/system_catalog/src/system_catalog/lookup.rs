@@ -13,7 +13,7 @@ use super::fixed;
 use super::privileges;
 use super::shown::has_row;
 use super::text_search;
-use super::user_types::{self, CheckedDomains};
+use super::user_types::{self, TypeCache};
 use super::view::{Class, Constraint, View, shown_columns, shown_indexes};
 use crate::catalog::advice::ReplicaIdentity;
 use crate::catalog::descriptor::*;
@@ -31,8 +31,7 @@ pub struct Lookup {
     pub(super) view: View,
     /// Current user's name.
     pub(super) user: String,
-    /// What domains demand, as far as somebody has asked.
-    pub(super) domains: CheckedDomains,
+    pub(super) types: Arc<TypeCache>,
     /// The newest catalog, if that of `view` is older. Questions about privileges go to it.
     present: Option<Arc<CatalogSnapshot>>,
     /// The channels that the session listens on.
@@ -63,7 +62,7 @@ impl Lookup {
             divided: Arc::default(),
             earth: Arc::default(),
         };
-        Lookup { view, user: String::new(), domains: CheckedDomains::default(), present: None, channels: None, event: Default::default() }
+        Lookup { view, user: String::new(), types: Arc::default(), present: None, channels: None, event: Default::default() }
     }
 
     /// As a session sees it: its search path decides what is visible, its user is the one whose privileges are asked for.

@@ -109,12 +109,33 @@ impl View {
     }
 }
 
-/// Expressions that make values of domains out of column 0, or fail.
-pub(super) type CheckedDomains = Arc<Mutex<FxHashMap<DataType, Arc<Expr>>>>;
+/// What is asked for each value of a type, and is slow to derive from the catalog.
+#[derive(Debug, Default)]
+pub(super) struct TypeCache {
+    /// Expressions that make values of domains out of column 0, or fail.
+    domains: Mutex<FxHashMap<DataType, Arc<Expr>>>,
+    /// The row types of relations.
+    rows: Mutex<FxHashMap<Oid, Shape>>,
+}
 
 impl Lookup {
+    fn row_shape(&self, id: Oid) -> Option<Shape> {
+        // This comes before the cache, because the catalog notes which objects a plan uses.
+        let relation = self.view.catalog.relations.get(&id)?;
+        let derive = || {
+            let mut columns = shown_columns(relation);
+            columns.iter_mut().for_each(|column| column.id = relation.attnum(column.id));
+            let mut attributes = vec![None; columns.iter().map(|c| c.id as usize).max().unwrap_or(0)];
+            for ColumnDescriptor { id, name, ty, typmod, .. } in columns {
+                attributes[id as usize - 1] = Some(own::Attribute { name: name.into(), ty, typmod });
+            }
+            Shape::Composite(attributes.into())
+        };
+        Some(self.types.rows.lock().entry(id).or_insert_with(derive).clone())
+    }
+
     fn domain_check(&self, domain: DataType) -> Result<Arc<Expr>> {
-        if let Some(known) = self.domains.lock().get(&domain) {
+        if let Some(known) = self.types.domains.lock().get(&domain) {
             return Ok(known.clone());
         }
         let cx = PlanContext {
@@ -129,7 +150,7 @@ impl Lookup {
         };
         // Not under the lock: a constraint may have a literal of another domain.
         let check = Arc::new(bind_domain(&cx, 0, domain)?);
-        self.domains.lock().insert(domain, check.clone());
+        self.types.domains.lock().insert(domain, check.clone());
         Ok(check)
     }
 }
@@ -144,16 +165,10 @@ impl KnowsTypes for Lookup {
     }
 
     fn shape(&self, ty: DataType) -> Option<Shape> {
-        let Some(OwnKind::Row(relation)) = ty.own_kind() else { return Some(self.view.catalog.own_type(ty)?.shape()) };
-        let relation = self.view.catalog.relations.get(&relation)?;
-        let mut columns = shown_columns(relation);
-        columns.iter_mut().for_each(|column| column.id = relation.attnum(column.id));
-        let last = columns.iter().map(|c| c.id as usize).max().unwrap_or(0);
-        let mut attributes = vec![None; last];
-        for column in columns {
-            attributes[column.id as usize - 1] = Some(own::Attribute { name: column.name.into(), ty: column.ty, typmod: column.typmod });
+        match ty.own_kind() {
+            Some(OwnKind::Row(relation)) => self.row_shape(relation),
+            _ => Some(self.view.catalog.own_type(ty)?.shape()),
         }
-        Some(Shape::Composite(attributes.into()))
     }
 
     fn type_name(&self, ty: DataType) -> Option<String> {

@@ -279,13 +279,15 @@ struct Measure {
 }
 
 impl Measure {
+    #[inline]
     fn count(&mut self, bytes: usize) -> Result<()> {
         self.bytes += bytes;
-        match self.bytes {
-            bytes if bytes <= self.bytes_max => Ok(()),
-            bytes if bytes > VALUE_BYTES_MAX => Err(too_long()),
-            bytes => Err(out_of_memory(&format!("a value of more than {bytes} bytes"))),
-        }
+        if self.bytes <= self.bytes_max { Ok(()) } else { Err(self.excess()) }
+    }
+
+    #[cold]
+    fn excess(&self) -> SqlError {
+        if self.bytes > VALUE_BYTES_MAX { too_long() } else { out_of_memory(&format!("a value of more than {} bytes", self.bytes)) }
     }
 
     fn add(&mut self, value: &Datum, depth: usize) -> Result<()> {
@@ -305,10 +307,12 @@ impl Measure {
         deeper(|| parts.iter().try_for_each(|part| self.add(part, depth + 1)))
     }
 
+    #[inline]
     fn add_json(&mut self, json: &Jsonb, depth: usize) -> Result<()> {
-        if json.is_scalar() {
-            return self.count(json.size());
-        }
+        if json.is_scalar() { self.count(json.size()) } else { self.add_container(json, depth) }
+    }
+
+    fn add_container(&mut self, json: &Jsonb, depth: usize) -> Result<()> {
         if depth >= MAX_DEPTH {
             return Err(too_deep("JSON", MAX_DEPTH));
         }

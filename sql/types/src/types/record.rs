@@ -14,7 +14,7 @@ use crate::error::{Result, SqlError, SqlState};
 /// The fields of a row with their names and types. Dropped attributes are left out.
 pub fn record_fields(ty: DataType, row: &Record) -> Vec<(Arc<str>, DataType, &Datum)> {
     match attributes(ty) {
-        Some(_) => named_fields(ty, row),
+        Some(attributes) => with_attributes(&attributes, row),
         None => row.iter().enumerate().map(|(at, value)| (row.name_at(at), row.type_at(at), value)).collect(),
     }
 }
@@ -24,8 +24,14 @@ pub fn named_fields(ty: DataType, values: &[Datum]) -> Vec<(Arc<str>, DataType, 
     let Some(attributes) = attributes(ty) else {
         return values.iter().enumerate().map(|(at, value)| (format!("f{}", at + 1).into(), value.natural_type(), value)).collect();
     };
+    with_attributes(&attributes, values)
+}
+
+fn with_attributes<'a>(attributes: &[Option<Attribute>], values: &'a [Datum]) -> Vec<(Arc<str>, DataType, &'a Datum)> {
+    let mut fields = Vec::with_capacity(attributes.len());
     let live = attributes.iter().enumerate().filter_map(|(at, attribute)| Some((attribute.as_ref()?, at)));
-    live.map(|(attribute, at)| (attribute.name.clone(), attribute.ty, values.get(at).unwrap_or(&Datum::Null))).collect()
+    fields.extend(live.map(|(attribute, at)| (attribute.name.clone(), attribute.ty, values.get(at).unwrap_or(&Datum::Null))));
+    fields
 }
 
 /// The fields that are there, with their types.

@@ -62,7 +62,7 @@ impl Record {
     }
 
     /// The same values as a value of the composite type `ty`.
-    pub(crate) fn of_type(self, ty: DataType) -> Record {
+    pub fn of_type(self, ty: DataType) -> Record {
         let has_blank = self.iter().any(|value| matches!(value, Datum::Text(text) if text.ends_with(' ')));
         match has_blank.then(|| own::attributes(ty)).flatten() {
             Some(attributes) => Record::composite(self.to_vec(), &attributes),

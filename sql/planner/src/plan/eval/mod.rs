@@ -160,10 +160,13 @@ fn eval_node(expr: &Expr, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum> {
             special::remembered(expr, cx, |cx| call(function.0, args, row, cx))
         }
         Expr::Call { function, args, .. } => call(function.0, args, row, cx),
-        Expr::Cast { input, from, to, typmod, explicit } => {
-            let value = eval(input, row, cx)?;
-            cast(value, (*from, *to), *typmod, *explicit, cx)
-        }
+        Expr::Cast { input, from, to, typmod, explicit } => match &**input {
+            // A whole-row reference, or the constructor of a composite type. It needs no anonymous record on the way.
+            Expr::Row { fields } if to.is_composite() => {
+                limits::checked(Datum::Record(Record::from(eval_all(fields, row, cx)?).of_type(*to)))
+            }
+            _ => cast(eval(input, row, cx)?, (*from, *to), *typmod, *explicit, cx),
+        },
         Expr::And(args) => junction(args, false, row, cx),
         Expr::Or(args) => junction(args, true, row, cx),
         Expr::Not(arg) => Ok(match eval(arg, row, cx)? {
@@ -214,8 +217,7 @@ fn eval_node(expr: &Expr, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum> {
         Expr::Array { elements, element, nested } => special::array(elements, *element, *nested, row, cx),
         Expr::Subscript { input, indices, .. } => special::subscript(input, indices, row, cx),
         Expr::Row { fields } => {
-            let values = fields.iter().map(|f| eval(f, row, cx)).collect::<Result<Vec<_>>>()?;
-            limits::checked(Datum::Record(Record::anonymous(values, fields.iter().map(Expr::ty), None)))
+            limits::checked(Datum::Record(Record::anonymous(eval_all(fields, row, cx)?, fields.iter().map(Expr::ty), None)))
         }
         Expr::Field { input, index, .. } => match eval(input, row, cx)? {
             // A value that is older than the attribute has none.
@@ -227,6 +229,14 @@ fn eval_node(expr: &Expr, row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Datum> {
         Expr::Subquery { .. } => special::subquery(expr, row, cx),
         Expr::ExecutorCall { .. } => special::executor_call(expr, row, cx),
     }
+}
+
+fn eval_all(exprs: &[Expr], row: &[Datum], cx: &mut EvalCx<'_>) -> Result<Vec<Datum>> {
+    let mut values = Vec::with_capacity(exprs.len());
+    for expr in exprs {
+        values.push(eval(expr, row, cx)?);
+    }
+    Ok(values)
 }
 
 /// The value of `body`, in which the `Expr::Bound` of this slot is `value`.

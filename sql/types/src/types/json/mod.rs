@@ -110,15 +110,22 @@ impl Jsonb {
         !matches!(self, Jsonb::Array(_) | Jsonb::Object(_))
     }
     /// Approximate bytes held.
+    #[inline]
     pub fn size(&self) -> usize {
         size_of::<Jsonb>()
             + match self {
                 Jsonb::Number(n) => n.size(),
                 Jsonb::String(s) => s.len() + 16,
-                Jsonb::Array(a) => deeper(|| a.iter().map(Jsonb::size).sum()),
-                Jsonb::Object(o) => deeper(|| o.iter().map(|(k, v)| k.len() + 32 + v.size()).sum()),
-                _ => 0,
+                Jsonb::Null | Jsonb::Bool(_) => 0,
+                Jsonb::Array(_) | Jsonb::Object(_) => self.size_of_members(),
             }
+    }
+    fn size_of_members(&self) -> usize {
+        deeper(|| match self {
+            Jsonb::Array(a) => a.iter().map(Jsonb::size).sum(),
+            Jsonb::Object(o) => o.iter().map(|(k, v)| k.len() + 32 + v.size()).sum(),
+            _ => 0,
+        })
     }
     fn rank(&self) -> u8 {
         match self {
@@ -224,17 +231,17 @@ impl Jsonb {
             Jsonb::Bool(b) => out.push_str(if *b { "true" } else { "false" }),
             Jsonb::Number(n) => n.write(out),
             Jsonb::String(s) => write_string(out, s),
-            Jsonb::Array(a) => {
+            Jsonb::Array(a) => deeper(|| {
                 out.push('[');
                 for (i, element) in a.iter().enumerate() {
                     if i > 0 {
                         out.push_str(", ");
                     }
-                    deeper(|| element.write(out));
+                    element.write(out);
                 }
                 out.push(']');
-            }
-            Jsonb::Object(o) => {
+            }),
+            Jsonb::Object(o) => deeper(|| {
                 out.push('{');
                 for (i, (key, value)) in o.iter().enumerate() {
                     if i > 0 {
@@ -242,10 +249,10 @@ impl Jsonb {
                     }
                     write_string(out, key);
                     out.push_str(": ");
-                    deeper(|| value.write(out));
+                    value.write(out);
                 }
                 out.push('}');
-            }
+            }),
         }
     }
     /// Bytes of the line breaks and indentation that [`Jsonb::write_pretty`] adds.

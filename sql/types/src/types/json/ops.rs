@@ -257,8 +257,12 @@ pub fn to_jsonb(value: &Datum, ty: DataType, io: &Io<'_>) -> Result<Jsonb> {
         Datum::Jsonb(j) => (**j).clone(),
         Datum::Array(a) => array_to_jsonb(a, 0, 0, a.elements.len(), io)?,
         Datum::Record(fields) => {
-            let pairs = record_fields(ty, fields).into_iter().map(|(name, ty, field)| Ok((name, to_jsonb(field, ty, io)?)));
-            Jsonb::object(pairs.collect::<Result<_>>()?)
+            let fields = record_fields(ty, fields);
+            let mut pairs = Vec::with_capacity(fields.len());
+            for (name, ty, field) in fields {
+                pairs.push((name, to_jsonb(field, ty, io)?));
+            }
+            Jsonb::object(pairs)
         }
         _ => cast_to_json(value).unwrap_or_else(|| Jsonb::string(&text_form(value, ty, io))),
     })
