@@ -169,7 +169,7 @@ fn join(rows: usize) -> (String, String) {
 /// A tenth above each threshold, a statement takes at most three times the work that it takes a tenth below, and at least a fifth.
 #[test]
 fn no_threshold_is_a_cliff() {
-    let cases: [(&str, usize, Case); 22] = [
+    let cases: [(&str, usize, Case); 24] = [
         ("BATCH_ROWS", BATCH_ROWS.usual(), |n| on_rows(n, "table t")),
         ("COLUMN_SCAN_ROWS", COLUMN_SCAN_ROWS.usual() as usize, |n| on_rows(n, "select s, count(*) from t group by s")),
         ("BATCHED_POINTS_MIN", BATCHED_POINTS_MIN.usual(), pairs),
@@ -187,6 +187,8 @@ fn no_threshold_is_a_cliff() {
         }),
         ("SYSTEM_JOIN_KEYS", SYSTEM_JOIN_KEYS.usual(), |n| on_rows(n, "select relname from t join pg_class on oid = a::oid")),
         ("SORTED_TOGETHER_ROWS", SORTED_TOGETHER_ROWS.usual(), |n| on_rows(n, "select a from t order by s")),
+        ("ABBREVIATED_SORT_ROWS", ABBREVIATED_SORT_ROWS.usual(), |n| on_rows(n, "select a from t order by s, random()")),
+        ("BUFFERED_DELETES", BUFFERED_DELETES.usual(), |n| on_rows(n, "begin; delete from t where random() < 2; table t")),
         ("PRESORTED_ROWS", PRESORTED_ROWS.usual() as usize, |n| on_rows(n, "select array_agg(a order by s) from t group by a % 10")),
         ("STREAMED_WINDOW_OFFSET", STREAMED_WINDOW_OFFSET.usual(), |n| {
             on_rows(3000, &format!("select lag(s, {n}) over (order by a) from t"))
@@ -232,4 +234,19 @@ fn keys_deleted_from_jsonb() {
 #[test]
 fn aggregates_of_a_pivot() {
     assert_linear(50, |n| (items(10), format!("select {} from t", series("sum(b) filter (where a = #)", n, ", "))));
+}
+
+#[test]
+fn custom_settings() {
+    assert_linear(200, |n| ("select".into(), series("set app.v# = '#'", n, "; ")));
+}
+
+/// The row type is derived from the table once, and not for each row.
+#[test]
+fn whole_rows_cost_no_more_than_their_columns() {
+    simulated(async {
+        let whole = work(on_rows(2000, "select count(to_jsonb(t)) from t")).await;
+        let built = work(on_rows(2000, "select count(jsonb_build_object('a', a, 'b', b, 's', s)) from t")).await;
+        assert!(whole < 2.5 * built, "{whole} and {built} bytes");
+    });
 }

@@ -47,7 +47,7 @@ pub(crate) struct Environment {
     /// The same, as functions and value input see them; made anew when a setting changes.
     pub view: Arc<SessionView>,
     /// The values that had been set when it was made.
-    pub(super) viewed: Arc<BTreeMap<String, String>>,
+    pub(super) viewed: super::settings::Values,
     /// The modes of the open or the last transaction, as the view has them.
     pub(super) modes: ShownModes,
     /// The database's `local_reads`, in the last catalog that the session has used.
@@ -137,7 +137,7 @@ impl Environment {
         let modes = ShownModes { level: ready.isolation, read_only: ready.read_only, deferrable: ready.deferrable };
         let mut env = Environment {
             view: Arc::new(SessionView { client: start.client.clone(), ..view(&settings, &start.database, pid) }),
-            viewed: Arc::default(),
+            viewed: Default::default(),
             modes,
             local_reads: LocalReads::Off,
             followed_catalog: 0,

@@ -23,6 +23,7 @@ pub use advice::{ADVICE, is_advice, is_listed};
 pub(super) use context::{check_clause, check_removal, check_set, check_store, is_stored_by_superusers};
 pub(super) use export::ExportedSettings;
 pub use identity::{Identity, Role};
+use imbl::ordmap::DiffItem;
 pub use presets::PRESETS;
 pub use reporting::REPORTING;
 pub(super) use reporting::{Reporting, Severity, StatementKind};
@@ -418,13 +419,18 @@ pub(crate) fn listed() -> &'static [&'static Setting] {
     &LISTED
 }
 
+/// Texts by name. A changed copy shares all other entries.
+pub(crate) type Values = imbl::OrdMap<String, String>;
+
 /// A session's settings, with what SET LOCAL and rollback need. Every transaction keeps a copy of them to go back to, so copies share the values.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Settings {
     /// Values that differ from the defaults, by the definition's name; custom ones (`a.b`) under their own.
-    values: Arc<BTreeMap<String, String>>,
+    values: Values,
+    /// The names of custom settings that were first set with capitals, by their lower case.
+    spellings: Values,
     /// Session defaults from start-up parameters: what RESET goes back to.
-    start: Arc<BTreeMap<String, String>>,
+    start: Values,
     /// Where those came from, as `pg_settings.source` says it.
     sources: Arc<BTreeMap<&'static str, &'static str>>,
     ready: Ready,
@@ -484,12 +490,12 @@ pub struct SocketSettings {
 
 impl Default for Ready {
     fn default() -> Self {
-        Ready::of(&BTreeMap::new())
+        Ready::of(&Values::new())
     }
 }
 
 impl Ready {
-    fn of(values: &BTreeMap<String, String>) -> Self {
+    fn of(values: &Values) -> Self {
         let get = |name: &str| definition(name).map_or_else(String::new, |def| value_of(values, def));
         let timeout = |name: &str| Some(Duration::from_millis(millis(&get(name)).unwrap_or(0))).filter(|t| !t.is_zero());
         let flag = |name: &str| get(name) == "on";
@@ -519,7 +525,7 @@ impl Ready {
 }
 
 /// The value of a setting, given those that differ from the defaults.
-fn value_of(values: &BTreeMap<String, String>, def: &Setting) -> String {
+fn value_of(values: &Values, def: &Setting) -> String {
     let release = || Release::of_setting(values.get(RELEASE_SETTING).map(String::as_str));
     values.get(def.name).cloned().unwrap_or_else(|| match def.kind {
         Kind::ReadOnly if def.name == "server_version" => release().version().to_owned(),
@@ -603,20 +609,31 @@ impl Settings {
     }
 
     fn put(&mut self, name: &str, value: String) {
-        Arc::make_mut(&mut self.values).insert(name.to_owned(), value);
+        self.note_spelling(name);
+        self.values.insert(name.to_owned(), value);
         self.changed();
     }
 
     fn remove(&mut self, name: &str) -> bool {
-        let removed = Arc::make_mut(&mut self.values).remove(name).is_some();
+        let removed = self.values.remove(name).is_some();
         self.changed();
         removed
     }
 
+    fn note_spelling(&mut self, name: &str) {
+        if name.contains('.') && name.contains(|c: char| c.is_ascii_uppercase()) {
+            self.spellings.insert(name.to_ascii_lowercase(), name.to_owned());
+        }
+    }
+
     /// The name under which a setting is kept. A custom one keeps the case in which it was first set.
     pub(super) fn canonical_name(&self, name: &str) -> String {
-        let custom = || self.values.keys().map(String::as_str).find(|known| known.eq_ignore_ascii_case(name));
-        definition(name).map_or_else(|| custom().unwrap_or(name), |def| def.name).to_owned()
+        if let Some(def) = definition(name) {
+            return def.name.to_owned();
+        }
+        let lower = name.to_ascii_lowercase();
+        let known = [Some(&lower), self.spellings.get(&lower)].into_iter().flatten().find(|known| self.values.contains_key(*known));
+        known.map_or(name, String::as_str).to_owned()
     }
 
     /// The value of a setting.
@@ -701,7 +718,7 @@ impl Settings {
             .map(|(n, v)| (n.clone(), v.clone()))
             .collect();
         self.values = self.start.clone();
-        Arc::make_mut(&mut self.values).extend(keep);
+        self.values.extend(keep);
         self.changed();
     }
 
@@ -713,13 +730,12 @@ impl Settings {
     }
 
     /// Brings a table of all settings, by lower-case name, up to date. `since`: the values that had been set when it was made, or last brought up to date.
-    pub(crate) fn bring_up_to_date(&self, table: &mut BTreeMap<String, String>, since: &mut Arc<BTreeMap<String, String>>) {
+    pub(crate) fn bring_up_to_date(&self, table: &mut BTreeMap<String, String>, since: &mut Values) {
         if table.is_empty() || since.get(RELEASE_SETTING) != self.values.get(RELEASE_SETTING) {
             table.clear();
             table.extend(self.all().into_iter().map(|(name, value)| (name.to_ascii_lowercase(), value)));
-        } else if !Arc::ptr_eq(&self.values, since) {
-            let pairs = itertools::merge_join_by(&**since, &*self.values, |old, new| old.0.cmp(new.0));
-            for (name, _) in pairs.filter(|pair| pair.as_ref().both().is_none_or(|(old, new)| old != new)).map(|pair| pair.into_left()) {
+        } else {
+            for DiffItem::Add(name, _) | DiffItem::Update { new: (name, _), .. } | DiffItem::Remove(name, _) in since.diff(&self.values) {
                 match self.get(name) {
                     Ok(value) => _ = table.insert(name.to_ascii_lowercase(), value),
                     Err(_) => _ = table.remove(&name.to_ascii_lowercase()),
@@ -756,6 +772,8 @@ mod tests {
             settings.set(name, given).unwrap();
             assert_eq!(settings.get(name).unwrap(), shown, "{name}");
         }
+        assert_eq!(settings.set("My.Other", "1").unwrap(), "My.Other");
+        assert_eq!([settings.set("my.OTHER", "2").unwrap(), settings.set("MY.setting", "y").unwrap()], ["My.Other", "my.setting"]);
         assert_eq!(settings.ready().statement_timeout, Some(Duration::from_secs(120)));
         settings.set("geqo", "FALSE").unwrap();
         settings.set("vacuum_cost_delay", "40").unwrap();
@@ -780,7 +798,7 @@ mod tests {
 
     #[test]
     fn a_table_of_settings_follows_every_change() {
-        let (mut settings, mut table, mut since) = (Settings::default(), BTreeMap::new(), Arc::default());
+        let (mut settings, mut table, mut since) = (Settings::default(), BTreeMap::new(), Values::new());
         let whole = |settings: &Settings| settings.all().into_iter().map(|(name, value)| (name.to_ascii_lowercase(), value)).collect();
         settings.bring_up_to_date(&mut table, &mut since);
         let before = settings.clone();

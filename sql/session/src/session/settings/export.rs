@@ -1,12 +1,11 @@
 //! A session's settings on their way to or from the proxy of a forwarded call.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::Settings;
 use super::identity::ExportedIdentity;
+use super::{Settings, Values};
 
 /// The settings of a session outside of transactions.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
@@ -18,11 +17,13 @@ pub(in crate::session) struct ExportedSettings {
 
 impl Settings {
     pub(in crate::session) fn export(&self) -> ExportedSettings {
-        ExportedSettings { values: (*self.values).clone(), start: (*self.start).clone(), identity: self.identity.export() }
+        let copy = |values: &Values| values.iter().map(|(name, value)| (name.clone(), value.clone())).collect();
+        ExportedSettings { values: copy(&self.values), start: copy(&self.start), identity: self.identity.export() }
     }
 
     pub(in crate::session) fn import(&mut self, ExportedSettings { values, start, identity }: ExportedSettings) {
-        (self.values, self.start, self.identity) = (Arc::new(values), Arc::new(start), identity.into());
+        values.keys().for_each(|name| self.note_spelling(name));
+        (self.values, self.start, self.identity) = (values.into_iter().collect(), start.into_iter().collect(), identity.into());
         self.changed();
     }
 }
