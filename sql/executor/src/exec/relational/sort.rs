@@ -103,6 +103,9 @@ const RUN_BYTES_MIN: usize = 32 << 20;
 /// A merge holds one row of each run. Of wide rows, fewer runs are merged at once, so that those take about this much.
 const MERGED_ROWS_BYTES: usize = 32 << 20;
 
+/// Rows of up to this many bytes are copied into columns, if their neighbours come in columns.
+const NARROW_ROW_BYTES: usize = 1024;
+
 /// Sorts rows that are `keys ++ payload`, in bounded memory.
 pub(crate) struct Sorter {
     orders: Arc<[Order]>,
@@ -179,6 +182,19 @@ impl Sorter {
     /// Takes rows that came in columns, for those that come behind them one by one.
     fn push_all(&mut self, sorting: Sorting) -> Result<()> {
         sorting.into_batches().iter().try_for_each(|batch| self.push_columns(batch))
+    }
+
+    /// Hands the rows so far to a sort in columns, unless they are wide or some have spilled.
+    fn begin_columns(&mut self, cx: &ExecContext<'_>) -> Sorting {
+        let mut sorting = Sorting::new(self.orders.clone(), cx.memory.reservation());
+        if self.runs.is_empty() && !self.rows.is_empty() && self.rows.iter().all(|row| value::row_size(row) <= NARROW_ROW_BYTES) {
+            let mut rows = RowBatch::with_capacity(self.width, self.rows.len());
+            std::mem::take(&mut self.rows).into_iter().for_each(|row| rows.push_owned(row.into_vec()));
+            self.reservation.release();
+            // The next batch finds out whether there is room.
+            sorting.push(ColumnBatch::from_rows(rows));
+        }
+        sorting
     }
 
     /// Writes a run of rows that came in columns.
@@ -336,7 +352,7 @@ impl Sort {
         let suspends = walk::any_suspends(exprs.iter().copied());
         let plain = exprs.iter().all(|expr| is_plain(expr));
         let width = keys.len() + input.columns.len();
-        let mut sorter = Sorter::new(orders.clone(), width, self.left, cx);
+        let mut sorter = Sorter::new(orders, width, self.left, cx);
         // With a limit, only the best rows are kept, and those as rows.
         let in_columns = plain && sorter.limit.is_none();
         let mut sorting: Option<Sorting> = None;
@@ -347,13 +363,21 @@ impl Sort {
                 below.tell(&worst[0], cx);
             }
             let batch = match batch {
+                batch if batch.is_empty() => continue,
+                // A scan without cached columns begins each page with a few rows.
+                Batch::Rows(rows) if sorting.is_some() && value::row_size(&rows.datums) <= rows.len * NARROW_ROW_BYTES => {
+                    Batch::Columns(ColumnBatch::from_rows(rows))
+                }
+                batch => batch,
+            };
+            let batch = match batch {
                 Batch::Columns(columns) if plain => {
                     let keyed = keyed(&exprs, columns, cx)?;
                     if !in_columns {
                         sorter.push_columns(&keyed)?;
                         continue;
                     }
-                    let mut chunk = sorting.take().unwrap_or_else(|| Sorting::new(orders.clone(), cx.memory.reservation()));
+                    let mut chunk = sorting.take().unwrap_or_else(|| sorter.begin_columns(cx));
                     if chunk.push(keyed) {
                         sorting = Some(chunk);
                     } else {
