@@ -44,8 +44,8 @@ pub struct StoreFlags {
     /// pg_write_server_files. By default COPY cannot use server files.
     #[arg(long, value_parser = flags::directory)]
     pub(crate) copy_dir: Option<PathBuf>,
-    /// Memory budget of the node in MiB, including the cache. It is not a hard limit. Near it, statements spill to disk, then wait, then
-    /// fail with 53200. The default is 80% of the machine's memory, or of the cgroup's limit if that is lower.
+    /// Memory limit of the node in MiB, including the cache. Near it, statements spill to disk, then wait, then fail with 53200.
+    /// The default is 80% of the machine's memory, or of the cgroup's limit if that is lower.
     #[arg(long, help_heading = "Memory")]
     pub(crate) memory_mib: Option<usize>,
     /// Cache size in MiB. Columns for aggregation get an eighth. Storage blocks and frequently read rows share the rest, by their hit rates.
