@@ -20,6 +20,7 @@ mod history_access;
 mod index_companions;
 mod indexes;
 mod jobs;
+mod json_objects;
 mod large_values;
 mod page_writes;
 mod parent_locks;

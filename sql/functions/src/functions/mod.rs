@@ -63,7 +63,7 @@ pub use extension::amcheck::{MERIDIAN_CHECK_OID, is_check_function};
 pub use extension::tablefunc::runs_queries;
 use format::read_strictly;
 pub use format::time_of_day;
-pub use json::JSON_RECORDS;
+pub use json::{JSON_RECORDS, ObjectStyle, ObjectTemplate};
 pub use like::{like_escape, like_prefix};
 pub use of_views::{view_of_set, views_of_counter};
 pub use partition::{has_partition_hash, hash_remainder};

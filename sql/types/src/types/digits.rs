@@ -48,7 +48,7 @@ impl Digits {
 
 /// Appends an integer.
 pub(crate) fn push_integer(out: &mut String, n: i64) {
-    out.push_str(Digits::new(n < 0, n.unsigned_abs(), 0).as_str());
+    out.push_str(itoa::Buffer::new().format(n));
 }
 
 /// Appends a number with at least `width` digits, 20 at most.

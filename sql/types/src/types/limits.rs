@@ -272,6 +272,16 @@ pub fn checked(value: Datum) -> Result<Datum> {
     }
 }
 
+/// [`checked`] for a `jsonb` array or object whose members have `bytes` in all, and `member_bytes` at most. It visits them only if a limit is near.
+///
+/// # Errors
+/// `54000`, `54001`, `53200`
+#[inline]
+pub fn checked_container(value: Datum, bytes: usize, member_bytes: usize) -> Result<Datum> {
+    // Each level of a member takes more than a byte.
+    if member_bytes < MAX_DEPTH && bytes <= VALUE_BYTES_MAX.min(heap::limit()) { Ok(value) } else { checked(value) }
+}
+
 /// Goes through a value, and stops at the first limit.
 struct Measure {
     bytes: usize,

@@ -12,6 +12,7 @@
 //!   batch              columns of equal length; rows from them and back
 //!   vector operand     expressions over many rows at once, with the results and the errors of the row-wise evaluator
 //!   steps              calls and casts that no vector has, one step for all rows after the other
+//!   json_objects       the calls among them that build an object with fixed keys
 //!   strings few        the same for text, and for columns of which an expression tells few values apart
 //!   keys               keys of joins and groups as machine words
 //!   grouping feed      groups of a batch's rows, and what their aggregates get
@@ -26,6 +27,7 @@ pub mod column;
 pub mod feed;
 mod few;
 pub mod grouping;
+mod json_objects;
 pub mod keys;
 pub mod matches;
 pub mod operand;

@@ -3,12 +3,14 @@
 //! Row by row the tree of an expression is walked for every row, and each column that it reads is copied into a row first. The result is the same here, and so is the first
 //! failure: operands are computed up to the row at which one has failed, and calls up to the first of those.
 
+use super::json_objects;
 use super::operand::{Failure, Operand, View, evaluate};
+use crate::cancel;
 use crate::error::Result;
 use crate::exec::eval::{EvalCx, cast, fast, invoke};
 use crate::functions::{FunctionBody, FunctionDef, Volatility};
 use crate::plan::expr::Expr;
-use crate::types::Datum;
+use crate::types::{Datum, Io};
 
 /// Evaluates over the selected rows, up to the first that fails. `None`: it is neither a call nor a cast, or one for which rows matter.
 pub(crate) fn stepwise<'b>(
@@ -19,10 +21,16 @@ pub(crate) fn stepwise<'b>(
 ) -> Option<(Operand<'b>, Option<Failure>)> {
     match expr {
         Expr::Call { function, args, .. } => {
+            if let Some((mut template, values)) = json_objects::object(function.0, args, cx) {
+                return Some(over(values.into_iter(), view, selected, cx, |values, cx| {
+                    cancel::check()?;
+                    template.build(values, Io::from(&cx.functions))
+                }));
+            }
             let is_plain = function.0.volatility != Volatility::Volatile && matches!(function.0.body, FunctionBody::Scalar(_));
-            is_plain.then(|| over(args, view, selected, cx, |values, cx| call(function.0, values, cx)))
+            is_plain.then(|| over(args.iter(), view, selected, cx, |values, cx| call(function.0, values, cx)))
         }
-        Expr::Cast { input, from, to, typmod, explicit } => Some(over(std::slice::from_ref(&**input), view, selected, cx, |values, cx| {
+        Expr::Cast { input, from, to, typmod, explicit } => Some(over(std::iter::once(&**input), view, selected, cx, |values, cx| {
             let value = std::mem::replace(&mut values[0], Datum::Null);
             cast(value, (*from, *to), *typmod, *explicit, cx)
         })),
@@ -40,8 +48,8 @@ fn call(function: &'static FunctionDef, values: &[Datum], cx: &mut EvalCx<'_>) -
     invoke(function, values, cx)
 }
 
-fn over<'b>(
-    args: &[Expr],
+fn over<'b, 'e>(
+    args: impl ExactSizeIterator<Item = &'e Expr>,
     view: &mut View<'b>,
     selected: &[u32],
     cx: &mut EvalCx<'_>,
@@ -58,7 +66,7 @@ fn over<'b>(
         operands.push(operand);
     }
     view.work += live;
-    let (mut values, mut results) = (vec![Datum::Null; args.len()], Vec::with_capacity(live));
+    let (mut values, mut results) = (vec![Datum::Null; operands.len()], Vec::with_capacity(live));
     for (place, row) in selected[..live].iter().enumerate() {
         for (value, operand) in values.iter_mut().zip(&operands) {
             *value = operand.datum(place, *row as usize);

@@ -114,6 +114,16 @@ struct Values {
     items: Vec<Arc<Jsonb>>,
     pairs: Vec<(Arc<str>, Jsonb)>,
     bytes: usize,
+    /// The bytes of the largest value.
+    member_bytes: usize,
+}
+
+impl Values {
+    fn count(&mut self, value: &Jsonb) {
+        let bytes = value.size();
+        self.bytes += bytes;
+        self.member_bytes = self.member_bytes.max(bytes);
+    }
 }
 
 impl Accumulator for Values {
@@ -124,14 +134,15 @@ impl Accumulator for Values {
         if self.object {
             let name = shared_key(io(), ty(last - 1), &args[last - 1])?;
             let value = to_jsonb(io(), ty(last), &args[last])?;
-            self.bytes += name.len() + 32 + value.size();
+            self.bytes += name.len() + 32;
+            self.count(&value);
             self.pairs.push((name, value));
         } else if !(self.options.skips_nulls && args[last].is_null()) {
             let value = match &args[last] {
                 Datum::Jsonb(value) => value.clone(),
                 other => Arc::new(to_jsonb(io(), ty(last), other)?),
             };
-            self.bytes += value.size();
+            self.count(&value);
             self.items.push(value);
         }
         Ok(())
@@ -147,11 +158,12 @@ impl Accumulator for Values {
         Box::new(self.clone()).into_result()
     }
     fn into_result(self: Box<Self>) -> Result<Datum> {
-        limits::checked(match (self.seen, self.object) {
+        let value = match (self.seen, self.object) {
             (false, _) => Datum::Null,
             (true, true) => Datum::Jsonb(Arc::new(jsonb_object(self.pairs, self.options)?)),
             (true, false) => Datum::Jsonb(Arc::new(Jsonb::Array(self.items.into_iter().map(Arc::unwrap_or_clone).collect()))),
-        })
+        };
+        limits::checked_container(value, self.bytes, self.member_bytes)
     }
     fn size(&self) -> usize {
         128 + self.bytes
@@ -167,7 +179,7 @@ fn text(types: &[DataType], object: bool, options: Options) -> Box<dyn Accumulat
     Box::new(Text { types: types.to_vec(), object, options, keys: SeenKeys::default(), out: None })
 }
 fn values(types: &[DataType], object: bool, options: Options) -> Box<dyn Accumulator> {
-    Box::new(Values { types: types.to_vec(), object, options, seen: false, items: vec![], pairs: vec![], bytes: 0 })
+    Box::new(Values { types: types.to_vec(), object, options, seen: false, items: vec![], pairs: vec![], bytes: 0, member_bytes: 0 })
 }
 
 pub(super) const ENTRIES: &[Entry] = &[

@@ -4,10 +4,12 @@ use std::sync::Arc;
 
 pub(super) mod constructors;
 mod entries;
+mod object_template;
 pub(super) mod path;
 mod populate;
 
 pub(super) use entries::{COMPARISON, ENTRIES};
+pub use object_template::{ObjectStyle, ObjectTemplate};
 pub(super) use path::ENTRIES as PATHS;
 pub(super) use populate::ENTRIES as ROWS;
 pub use populate::JSON_RECORDS;

@@ -288,6 +288,7 @@ pub fn write_json(value: &Datum, ty: DataType, io: &Io<'_>, out: &mut String) {
         Datum::Float4(f) if f.is_finite() => write_with(value, ty, io, out),
         Datum::Float8(f) if f.is_finite() => write_with(value, ty, io, out),
         Datum::Numeric(n) if n.is_finite() => write_with(value, ty, io, out),
+        Datum::Text(text) if matches!(ty, DataType::TEXT | DataType::VARCHAR) => write_string(out, text),
         Datum::Json(s) => out.push_str(s),
         Datum::Jsonb(j) => j.write(out),
         Datum::Array(a) => write_json_array(a, 0, 0, a.elements.len(), io, out),

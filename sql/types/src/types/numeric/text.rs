@@ -81,6 +81,11 @@ impl Numeric {
 
     /// Appends its text.
     pub(crate) fn write(&self, out: &mut String) {
+        if let Numeric::Finite(coefficient, 0) = self
+            && let Some(integer) = coefficient.to_i64()
+        {
+            return crate::types::digits::push_integer(out, integer);
+        }
         match self.short_text() {
             Some(text) => out.push_str(text.as_str()),
             None => out.push_str(&self.to_string()),
