@@ -44,9 +44,10 @@ impl Txn {
     }
 
     pub(super) fn note_overlaid_span(&mut self, span: &Span) {
-        if self.has_changing_snapshots() {
-            let keys = self.buffer.range(span, false).map(|(key, _)| key);
-            self.overlaid.unchecked.extend(keys.filter(|key| self.reads.point(key).is_some_and(|point| point.is_locked())).cloned());
+        if self.has_changing_snapshots() && !span.is_empty() {
+            // Not by the buffer's keys: those include every row that the transaction has inserted and deleted again.
+            let keys = self.reads.locked_keys(span).filter(|key| self.buffer.visible(key, false).is_some());
+            self.overlaid.unchecked.extend(keys.cloned());
         }
     }
 

@@ -344,6 +344,11 @@ impl ReadSet {
         self.put(key.clone(), point);
     }
 
+    /// The locked keys of `span`, which is not empty.
+    pub fn locked_keys(&self, span: &Span) -> impl Iterator<Item = &Key> + use<'_> {
+        self.points.range::<Key, _>(&span.start..&span.end).filter(|(_, point)| point.is_locked()).map(|(key, _)| key)
+    }
+
     /// The locks in `span`, ascending by key.
     pub fn locks_within(&self, span: &Span) -> Vec<(Key, LockStrength)> {
         let points = self.points.range::<Key, _>(&span.start..&span.end);

@@ -97,7 +97,7 @@ pub(crate) struct Access {
 struct Started {
     access: Arc<Access>,
     stretches: VecDeque<Stretch>,
-    /// All stretches, to check locked rows against; only kept for locking reads through a secondary index.
+    /// All stretches, ascending, to check locked rows against; only kept for locking reads through a secondary index.
     bounds: Vec<Stretch>,
     program: Option<PushedProgram>,
     /// The program of later pages, and how many come before them.
@@ -304,6 +304,7 @@ impl ScanOperator {
         let mut bounds = if lock.is_some() && access.primary.is_some() { stretches.clone() } else { Vec::new() };
         if !bounds.is_empty() {
             bounds.extend_from_slice(&elsewhere);
+            bounds = ranges::sorted_and_merged(bounds);
         }
         if merges && lock.is_some() {
             return Err(SqlError::internal("a merge of buckets cannot lock rows"));
@@ -718,7 +719,8 @@ impl Started {
                 super::value::encode_key(datum, part.ty, false, false, &mut encoded)?;
             }
         }
-        Ok(self.bounds.iter().any(|b| b.contains(&encoded)))
+        let after = self.bounds.partition_point(|bound| bound.start()[..] <= encoded[..]);
+        Ok(self.bounds[..after].last().is_some_and(|bound| bound.contains(&encoded)))
     }
 }
 

@@ -92,14 +92,15 @@ pub(crate) fn stretches(
 type Bound = Option<(Datum, bool)>;
 
 /// The same keys in order, each once.
-fn sorted_and_merged(mut stretches: Vec<Stretch>) -> Vec<Stretch> {
+pub(super) fn sorted_and_merged(mut stretches: Vec<Stretch>) -> Vec<Stretch> {
     stretches.sort_unstable_by(|a, b| a.start().cmp(b.start()));
     stretches.dedup_by(|next, kept| match (&*next, kept) {
         (Stretch::Span(next), Stretch::Span(kept)) if next.start < kept.end => {
             kept.end = next.end.clone().max(kept.end.clone());
             true
         }
-        (next, kept) => next == kept,
+        (Stretch::Point(next), kept) => kept.contains(next),
+        (Stretch::Span(_), _) => false,
     });
     stretches
 }
