@@ -24,8 +24,14 @@ async fn new_client() -> (Gateways, Client) {
 }
 
 /// The work of `measured` on a new node, after `setup`. Each statement is a message.
-async fn work((setup, measured): (String, String)) -> f64 {
-    let (_gateways, mut client) = new_client().await;
+async fn work(case: (String, String)) -> f64 {
+    work_on(1, case).await
+}
+
+/// The same at the last of so many nodes. The first has the leases.
+async fn work_on(nodes: usize, (setup, measured): (String, String)) -> f64 {
+    let gateways = Gateways::with_nodes(1, nodes).await;
+    let mut client = gateways.client(nodes - 1).await;
     client.all(&setup).await;
     let before = allocated_bytes();
     client.all(&measured).await;
@@ -166,10 +172,35 @@ fn join(rows: usize) -> (String, String) {
     on_rows(rows, "select count(*) from t x join t y on x.s = y.s")
 }
 
+fn tags(rows: usize, tagged: usize) -> String {
+    format!(
+        "create table g (a int primary key, tags int[]); \
+         insert into g select i, array[(i <= {tagged})::int, i % 2 + 2] from generate_series(1, {rows}) i; create index on g using gin (tags)"
+    )
+}
+
+fn with_rows(rows: &str, measured: &str) -> (String, String) {
+    (format!("create table t (a int, b int, primary key (a, b)); insert into t {rows}; analyze t"), measured.to_owned())
+}
+
 /// A tenth above each threshold, a statement takes at most three times the work that it takes a tenth below, and at least a fifth.
+fn assert_no_cliffs(nodes: usize, cases: Vec<(&'static str, usize, Case)>) {
+    simulated(async move {
+        let mut cliffs = Vec::new();
+        for (name, threshold, case) in cases {
+            let ratio = work_on(nodes, case(threshold + threshold / 10)).await / work_on(nodes, case(threshold - threshold / 10)).await;
+            println!("{name}: {ratio:.1}");
+            if !(0.2..3.0).contains(&ratio) {
+                cliffs.push(format!("{name}: {ratio:.1}"));
+            }
+        }
+        assert!(cliffs.is_empty(), "{cliffs:?}");
+    });
+}
+
 #[test]
 fn no_threshold_is_a_cliff() {
-    let cases: [(&str, usize, Case); 24] = [
+    let cases: Vec<(&str, usize, Case)> = vec![
         ("BATCH_ROWS", BATCH_ROWS.usual(), |n| on_rows(n, "table t")),
         ("COLUMN_SCAN_ROWS", COLUMN_SCAN_ROWS.usual() as usize, |n| on_rows(n, "select s, count(*) from t group by s")),
         ("BATCHED_POINTS_MIN", BATCHED_POINTS_MIN.usual(), pairs),
@@ -203,16 +234,112 @@ fn no_threshold_is_a_cliff() {
         ("DIRECT_ACTION_KEYS", DIRECT_ACTION_KEYS.usual(), |n| with_children(2000, &format!("delete from t where a <= {n}"))),
         ("CHILD_PAGE_ROWS", CHILD_PAGE_ROWS.usual() as usize, |n| with_children(n, "delete from t")),
     ];
-    simulated(async move {
-        let mut cliffs = Vec::new();
-        for (name, threshold, case) in cases {
-            let ratio = work(case(threshold + threshold / 10)).await / work(case(threshold - threshold / 10)).await;
-            if !(0.2..3.0).contains(&ratio) {
-                cliffs.push(format!("{name}: {ratio:.1}"));
-            }
-        }
-        assert!(cliffs.is_empty(), "{cliffs:?}");
-    });
+    assert_no_cliffs(1, cases);
+}
+
+#[test]
+fn no_threshold_of_a_special_access_path_is_a_cliff() {
+    let cases: Vec<(&str, usize, Case)> = vec![
+        ("PAGES_BEFORE_COLUMNS", PAGES_BEFORE_COLUMNS.usual() as usize * BATCH_ROWS.usual(), |n| {
+            on_rows(5000, &format!("select a from t limit {n}"))
+        }),
+        ("SKIP_SCAN_ROWS", SKIP_SCAN_ROWS.usual() as usize, |n| {
+            with_rows(&format!("select i % 4, i from generate_series(1, {n}) i"), "select * from t where b = 7")
+        }),
+        ("SKIP_SCAN_VALUES", SKIP_SCAN_VALUES.usual(), |n| {
+            let (setup, measured) = with_rows("select 0, i from generate_series(1, 3000) i", "select * from t where b = 7");
+            (format!("{setup}; insert into t select i, 0 from generate_series(1, {n}) i"), measured)
+        }),
+        ("INVERTED_FETCH_ROWS", INVERTED_FETCH_ROWS.usual(), |n| {
+            (format!("{}; analyze g", tags(2000, n)), "select * from g where tags @> '{1}'".into())
+        }),
+        ("INVERTED_CANDIDATES", INVERTED_CANDIDATES.usual(), |n| {
+            (format!("{}; analyze g", tags(1000, n)), "select * from g where tags @> '{1,2}'".into())
+        }),
+        ("EXISTENCE_ENTRIES", EXISTENCE_ENTRIES.usual() as usize, |n| {
+            let query = format!("select * from generate_series(1, 3) i where exists (select from t where a = i and b + i >= {n})");
+            with_rows(&format!("select i / {n}, i % {n} from generate_series(1, 30 * {n}) i"), &query)
+        }),
+        ("INLINE_BYTES", INLINE_BYTES.usual(), |n| on_rows(20, &format!("update t set s = repeat('x', {n}); table t"))),
+        ("LINEAR_KNOWN_KEYS", LINEAR_KNOWN_KEYS.usual(), |n| {
+            on_rows(8, &format!("insert into t select i, i from generate_series(1, {n}) i on conflict do nothing"))
+        }),
+        ("TRIGGER_PENDING_ROWS", TRIGGER_PENDING_ROWS.usual(), |n| {
+            let function = "create function f() returns trigger language plpgsql as 'begin return null;end'";
+            let trigger = "create trigger r after update on t for each row execute function f()";
+            (format!("{}; {function}; {trigger}", items(n)), "update t set s = 'new'".into())
+        }),
+        ("CHILD_FILTER_KEYS", CHILD_FILTER_KEYS.usual(), |n| {
+            let (setup, measured) = with_children(1000, &format!("delete from t where a <= {n}"));
+            (format!("{setup}; drop index c_a_b_idx"), measured)
+        }),
+        ("CHILD_ENTRIES_PER_KEY", 10 * CHILD_ENTRIES_PER_KEY.usual(), |n| {
+            with_children(1000, &format!("delete from t where a in (select i * {n} / 10 from generate_series(1, 100) i)"))
+        }),
+        ("EXCLUSION_CLAIMS", EXCLUSION_CLAIMS.usual(), |n| {
+            let insert =
+                |first: i32, last: usize| format!("insert into e select int4range(i, i + 1) from generate_series({first}, {last}) i");
+            (format!("create table e (r int4range, exclude using gist (r with &&)); {}", insert(-200, 0)), insert(1, n))
+        }),
+    ];
+    assert_no_cliffs(1, cases);
+}
+
+#[test]
+#[ignore = "takes minutes; scripts/verify thresholds runs it"]
+fn no_large_threshold_is_a_cliff() {
+    let cases: Vec<(&str, usize, Case)> = vec![
+        ("PARALLEL_SCAN_ROWS", PARALLEL_SCAN_ROWS.usual() as usize, |n| on_rows(n, "select sum(a) from t where s like '%1%'")),
+        ("INVERTED_UNANALYZED_ROWS", INVERTED_UNANALYZED_ROWS.usual(), |n| {
+            (tags(120_000, n), "select count(tags) from g where tags @> '{1}'".into())
+        }),
+        ("LEASEHOLDER_GROUPS", LEASEHOLDER_GROUPS.usual(), |n| {
+            on_rows(40_000, &format!("select count(*) from (select count(*) from t group by a % {n}) g"))
+        }),
+        ("RECURSION_TABLE_ROWS", RECURSION_TABLE_ROWS.usual(), |n| {
+            on_rows(n, "with recursive r(n) as (select 1 union all select b + 1 from r join t on s = 'item ' || n where n < 200) table r")
+        }),
+        ("TOP_SORT_ROWS", TOP_SORT_ROWS.usual() as usize, |n| {
+            ("select".into(), format!("select count(i) from (select i from generate_series(1, 150000) i order by -i limit {n}) x"))
+        }),
+        ("CUSTOM_PLAN_ROWS", CUSTOM_PLAN_ROWS.usual() as usize, |n| {
+            let prepare = "create index on t (s); analyze t; prepare p as select a from t where s < $1";
+            (format!("{}; {prepare}", items(n)), series("execute p('item 101')", 10, "; "))
+        }),
+        ("INGEST_LOAD_BYTES", INGEST_LOAD_BYTES.usual(), |n| {
+            let insert = format!("insert into w select i, repeat('x', 1000) from generate_series(1, {n} / 1024) i");
+            ("create table w (a int primary key, s text)".into(), insert)
+        }),
+        ("CHECKS_IN_MEMORY", CHECKS_IN_MEMORY.usual(), |n| {
+            let table = "create table u (a int primary key, b int unique deferrable initially deferred)";
+            (table.into(), format!("insert into u select i, i from generate_series(1, {n}) i"))
+        }),
+        ("WRITTEN_KEYS_IN_MEMORY", WRITTEN_KEYS_IN_MEMORY.usual(), |n| {
+            on_rows(n, "merge into t using t u on t.a = u.a and t.b = u.b when matched then update set s = 'new'")
+        }),
+        ("PARENT_KEYS_IN_MEMORY", PARENT_KEYS_IN_MEMORY.usual(), |n| {
+            (
+                format!("{}; create table c (a int, b int, foreign key (a, b) references t)", items(n)),
+                "insert into c select a, b from t".into(),
+            )
+        }),
+        ("PARENT_CHANGES_IN_MEMORY", PARENT_CHANGES_IN_MEMORY.usual(), |n| {
+            (format!("{}; create table c (a int, b int, foreign key (a, b) references t)", items(n)), "delete from t".into())
+        }),
+    ];
+    assert_no_cliffs(1, cases);
+}
+
+#[test]
+#[ignore = "takes minutes; scripts/verify thresholds runs it"]
+fn no_threshold_of_a_cluster_is_a_cliff() {
+    let cases: Vec<(&str, usize, Case)> = vec![
+        ("JOIN_FILTER_ROWS", JOIN_FILTER_ROWS.usual() as usize, |n| {
+            on_rows(n, "select count(*) from t x join t y on x.s = y.s where y.a < 100")
+        }),
+        ("AUTO_FRAGMENT_ROWS", AUTO_FRAGMENT_ROWS.usual() as usize, join),
+    ];
+    assert_no_cliffs(3, cases);
 }
 
 /// A spilled row has the columns of its own set, and not those of all sets.
