@@ -10,6 +10,7 @@ mod colocation;
 mod consistency_check;
 mod ddl_visits;
 mod error_redaction;
+mod evicted_statements;
 mod false_errors;
 mod fixture;
 mod forwarded_calls;

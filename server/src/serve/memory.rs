@@ -81,8 +81,8 @@ impl MemoryPlan {
         self.cache / 4
     }
 
-    /// The budget, its use, and the resident memory of the process. The arguments are the bytes of two owners of the heap.
-    pub fn metrics(&self, row_cache: usize, routines: usize) -> Vec<Metric> {
+    /// The budget, its use, and the resident memory of the process. The arguments are the bytes of three owners of the heap.
+    pub fn metrics(&self, row_cache: usize, routines: usize, prepared: usize) -> Vec<Metric> {
         let gauge = |name, help, value: usize| Metric::gauge(name, help, value as u64);
         let statements = &self.statements;
         let mut metrics = vec![
@@ -96,8 +96,10 @@ impl MemoryPlan {
             gauge("sql_memory_waiting", "Statements that wait for memory.", statements.waiting()),
             Metric::counter("sql_memory_waits_total", "Statements that have waited for memory.", statements.waits()),
         ];
-        let other = heap::allocated().saturating_sub(row_cache + statements.charged() + routines);
-        for (owner, bytes) in [("cache", row_cache), ("statements", statements.charged()), ("routines", routines), ("other", other)] {
+        let other = heap::allocated().saturating_sub(row_cache + statements.charged() + routines + prepared);
+        for (owner, bytes) in
+            [("cache", row_cache), ("statements", statements.charged()), ("routines", routines), ("prepared", prepared), ("other", other)]
+        {
             metrics.push(Metric { label: Some(("owner", owner)), ..gauge("memory_heap_owner_bytes", "The heap by its owner.", bytes) });
         }
         let resident = resident_bytes();

@@ -117,13 +117,12 @@ impl NodeStatus for Status {
 
     fn metrics(&self) -> Vec<Metric> {
         let mut metrics = store::metrics(&*self.engine);
-        let owners = self
-            .node
-            .lock()
-            .as_ref()
-            .map(|(node, _)| (node.kv.row_cache_bytes() + node.kv.column_cache_bytes(), node.database.compiled_routine_bytes()));
-        let (row_cache, routines) = owners.unwrap_or_default();
-        metrics.extend(self.memory.metrics(row_cache, routines));
+        let owners = self.node.lock().as_ref().map(|(node, _)| {
+            let row_cache = node.kv.row_cache_bytes() + node.kv.column_cache_bytes();
+            (row_cache, node.database.compiled_routine_bytes(), node.database.prepared_statement_bytes())
+        });
+        let (row_cache, routines, prepared) = owners.unwrap_or_default();
+        metrics.extend(self.memory.metrics(row_cache, routines, prepared));
         metrics.extend(crate::otlp::metrics());
         metrics.extend(self.security.metrics());
         metrics.extend(crate::logging::metrics());

@@ -56,6 +56,7 @@ impl Session {
             Err(error) if error.kv().is_some() || error.code == SqlState::QUERY_CANCELED => return Err(error),
             Err(_) => Found::Never,
         };
+        self.db.evict_under_pressure();
         self.db.plans.templates.keep(template, &self.env.plan_environment, found.clone());
         match found {
             Found::Plan(plan) => self.run_template(template, &plan, sink).await,

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use meridian_clock::{Rng, Timestamp};
 
 use super::environment::Environment;
-use super::extended::Statement;
+use super::named_statements::KeptStatement;
 use super::portals::PortalMarks;
 use super::settings::Settings;
 use super::transaction::OpenTransaction;
@@ -42,7 +42,7 @@ pub(super) struct TransactionState {
 /// All state of the session that a statement can change, apart from the writes and locks of its transaction.
 pub(super) struct Checkpoint {
     transaction: TransactionState,
-    statements: Arc<BTreeMap<String, Arc<Statement>>>,
+    statements: Arc<BTreeMap<String, KeptStatement>>,
     portals: PortalMarks,
     advisory: advisory::Mark,
     /// How often the transaction had consumed changes of a replication slot.

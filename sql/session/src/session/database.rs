@@ -168,6 +168,7 @@ pub struct Database {
     pub catalog: CatalogStore,
     pub(super) system: Arc<SystemCatalog>,
     pub(super) plans: PlanCache,
+    pub(super) named_statements: super::named_statements::NamedStatements,
     pub(super) routines: super::routine::Pool,
     pub(super) entropy: Entropy,
     /// How often [`Database::new_generator`] was called.
@@ -211,7 +212,7 @@ pub struct Database {
 meridian_clock::impl_auto_traits!(Send, Sync for Database {
     kv, catalog, system, plans, routines, entropy, generators, service_levels, changes, spill, memory, counters, sessions, roster, door, witness,
     admission, role_queues, copy_dir, jobs, started, pauses, forwarded_calls, fragment_rows, proxy_calls, connector,
-    replication_gauges, change_log_round, backups,
+    replication_gauges, change_log_round, backups, named_statements,
 });
 
 impl Database {
@@ -235,6 +236,7 @@ impl Database {
             kv,
             system: Arc::new(SystemCatalog::new(Arc::new(extras))),
             plans: PlanCache::default(),
+            named_statements: Default::default(),
             changes: Changes::default(),
             entropy,
             generators: AtomicU64::new(0),
@@ -350,6 +352,11 @@ impl Database {
     /// The estimated memory of the compiled routines that the node and its sessions keep.
     pub fn compiled_routine_bytes(&self) -> usize {
         self.routines.bytes()
+    }
+
+    /// The estimated memory of the syntax trees and plans of named prepared statements.
+    pub fn prepared_statement_bytes(&self) -> usize {
+        self.named_statements.bytes()
     }
 
     /// Sessions now.

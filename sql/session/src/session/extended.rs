@@ -11,6 +11,7 @@ use super::api::{Executed, Field, Format, ResultSink, StatementDescription};
 use super::boxed::in_place;
 use super::filled_in::{contained, with_values};
 use super::forward::{Forwardable, Kind};
+use super::named_statements::{KeptStatement, is_prepared_alone};
 use super::plan_cache::Planned;
 use super::prepared_literals::PreparedLiterals;
 use super::routine::CallQuery;
@@ -38,6 +39,8 @@ pub(crate) struct Statement {
     pub declared: Vec<Option<DataType>>,
     /// The plan of the last use, kept beside the shared cache so that a hit costs one comparison.
     planned: parking_lot::Mutex<Option<Arc<Planned>>>,
+    /// What the client was told of a plan that has been evicted.
+    evicted_plan: Option<Signature>,
     /// The result columns with the formats of the last Bind.
     formatted: parking_lot::Mutex<Option<FormattedFields>>,
     /// What a statement without a plan contains whose parameters are its own: the query of DECLARE, for instance.
@@ -46,6 +49,13 @@ pub(crate) struct Statement {
     pub(super) literals: PreparedLiterals,
     /// Its row of `pg_prepared_statements`, if it has a name.
     listed: Option<PreparedStatement>,
+}
+
+/// The parameter types and the result columns of a plan.
+#[derive(Clone)]
+struct Signature {
+    parameters: Vec<DataType>,
+    fields: Option<Arc<[Field]>>,
 }
 
 /// The arguments and the result of a call of [`with_formats`].
@@ -61,10 +71,29 @@ impl Statement {
             parsed,
             declared,
             planned: parking_lot::Mutex::new(None),
+            evicted_plan: None,
             formatted: parking_lot::Mutex::new(None),
             contained: None,
             literals: PreparedLiterals::default(),
             listed: None,
+        }
+    }
+
+    /// The same query or DML statement with this syntax tree, and without a plan.
+    pub(super) fn unplanned(&self, parsed: Option<Parsed>) -> Self {
+        Statement {
+            evicted_plan: self.signature(),
+            literals: self.literals.clone(),
+            listed: self.listed.clone(),
+            ..Statement::new(parsed, self.declared.clone())
+        }
+    }
+
+    /// That of its last plan.
+    fn signature(&self) -> Option<Signature> {
+        match &*self.planned.lock() {
+            Some(planned) => Some(Signature { parameters: planned.parameters.clone(), fields: planned.fields.clone() }),
+            None => self.evicted_plan.clone(),
         }
     }
 
@@ -75,7 +104,7 @@ impl Statement {
 
     /// The types of the parameters in its last plan.
     pub(super) fn parameter_types(&self) -> Vec<DataType> {
-        self.planned.lock().as_ref().map(|planned| planned.parameters.clone()).unwrap_or_default()
+        self.signature().map(|signature| signature.parameters).unwrap_or_default()
     }
 
     /// [`with_formats`], which a client mostly asks for with the same formats each time.
@@ -172,7 +201,14 @@ impl Session {
             let fields = statement.planned.lock().as_ref().and_then(|planned| planned.fields.clone());
             details.result_types.insert(name.to_owned(), fields.map(|fields| fields.iter().map(|field| field.ty).collect()));
         }
-        Arc::make_mut(&mut self.statements).insert(name.to_owned(), Arc::new(statement));
+        let can_parse_again = |parsed: &Parsed| plannable(parsed) && (!from_sql || is_prepared_alone(parsed));
+        let kept = if !name.is_empty() && statement.parsed.as_ref().is_some_and(can_parse_again) {
+            self.db.evict_under_pressure();
+            self.db.named_statements.keep(statement, self.env.view.release())
+        } else {
+            KeptStatement::Pinned(Arc::new(statement))
+        };
+        Arc::make_mut(&mut self.statements).insert(name.to_owned(), kept);
         Ok(())
     }
 
@@ -228,13 +264,14 @@ impl Session {
         self.enter_past(parsed, true).await?;
         let catalog = self.catalog().await?;
         let last = statement.planned.lock().clone();
-        if let Some(planned) = &last
+        if let Some(planned) = last
             && planned.fits(&catalog)
             && planned.prepared.cacheable
             && planned.environment == self.env.plan_environment
         {
-            return Ok(planned.clone());
+            return Ok(planned);
         }
+        let last = statement.signature();
         let parameters = last.as_ref().map_or(&[][..], |last| &last.parameters);
         let planned = match self.with_present_literals(parsed, &statement.literals, parameters, &catalog) {
             None => Box::pin(self.plan(parsed, &statement.declared, true)).await?,
@@ -270,7 +307,7 @@ impl Session {
     /// Tells `pg_prepared_statements` what statements there are.
     pub(super) fn list_statements(&self) {
         if let Some(entry) = self.db.sessions.lock().get_mut(&self.pid) {
-            entry.prepared = self.statements.iter().filter_map(|(name, kept)| Some((name.clone(), kept.listed.clone()?))).collect();
+            entry.prepared = self.statements.iter().filter_map(|(name, kept)| Some((name.clone(), kept.peek().listed.clone()?))).collect();
         }
     }
 
@@ -282,14 +319,19 @@ impl Session {
     }
 
     pub(super) fn statement_named(&self, name: &str) -> Result<Arc<Statement>> {
-        self.statements.get(name).cloned().ok_or_else(|| {
+        let kept = self.statements.get(name).ok_or_else(|| {
             let shown = if name.is_empty() {
                 "unnamed prepared statement does not exist".into()
             } else {
                 format!("prepared statement \"{name}\" does not exist")
             };
             SqlError::new(SqlState::INVALID_SQL_STATEMENT_NAME, shown)
-        })
+        })?;
+        let (statement, was_evicted) = self.db.named_statements.get(kept)?;
+        if was_evicted {
+            self.db.evict_under_pressure();
+        }
+        Ok(statement)
     }
 
     pub(super) async fn on_describe_statement(&mut self, name: &str) -> Result<StatementDescription> {
@@ -365,7 +407,8 @@ impl Session {
         let types = self.env.types.clone();
         let outcome = own::within(&types, pin!(self.bind_message(portal, statement, formats, values, result_formats))).await;
         if let Err(error) = &outcome {
-            let parsed = self.statements.get(statement).and_then(|prepared| prepared.parsed.as_ref());
+            let prepared = self.statement_named(statement).ok();
+            let parsed = prepared.as_ref().and_then(|prepared| prepared.parsed.as_ref());
             self.log_error(Some(error), parsed.map_or("", Parsed::text));
         }
         self.count_server_error(outcome.as_ref().err());

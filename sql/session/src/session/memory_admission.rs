@@ -4,6 +4,7 @@ use meridian_clock::heavy;
 use meridian_clock::memory::{Admitted, Level};
 
 use super::Session;
+use super::database::Database;
 use super::plan_cache::Planned;
 use super::retry::RetryPoint;
 use crate::error::{Result, SqlError, SqlState};
@@ -25,6 +26,8 @@ const COLLECTED_COPIES: usize = 4;
 const UNKNOWN_LIMIT_ROWS: f64 = 1000.0;
 /// How often a statement runs again after the node has run out of memory.
 const RETRIES_MAX: u32 = 3;
+/// Prepared statements and each cache of plans keep the budget divided by this, whatever the pressure.
+const KEPT_PLANS_DIVISOR: usize = 16;
 
 fn row_bytes(plan: &Plan) -> usize {
     (plan.columns.len() + 1) * VALUE_BYTES
@@ -67,6 +70,17 @@ pub(super) fn buffered_bytes(root: &Plan) -> Option<usize> {
     total
 }
 
+impl Database {
+    /// Evicts syntax trees and plans, oldest first, if operators would have to spill.
+    pub(super) fn evict_under_pressure(&self) {
+        let (is_short, kept_bytes) = (|| self.memory.exceeds(Level::Spill), self.memory.limit() / KEPT_PLANS_DIVISOR);
+        while is_short() && self.named_statements.bytes() > kept_bytes && self.named_statements.evict_oldest() {}
+        if is_short() {
+            self.plans.shrink_to(kept_bytes);
+        }
+    }
+}
+
 impl Session {
     /// Whether a statement needs much memory, or may need some while the node has little.
     pub(super) fn needs_admission(&self, planned: &Planned) -> bool {
@@ -84,6 +98,7 @@ impl Session {
         let memory = self.db.memory.clone();
         let work_mem = self.env.settings.ready().work_mem_bytes;
         let bytes = planned.buffered_bytes().unwrap_or(0).min(work_mem).max(RESERVED_BYTES_MIN);
+        self.db.evict_under_pressure();
         if memory.exceeds(Level::Queue) || failures > 0 {
             self.db.routines.clear();
         }

@@ -44,6 +44,7 @@
 //!   logical_replication   change streams and subscriptions
 //!   upkeep         a node's background tasks, and the handlers of jobs; job_control: the view and the functions for jobs
 //!   plan_cache     plans by text
+//!   named_statements   shared syntax trees of prepared statements, and their eviction
 //!   auto_parameterize generic_plan   one plan for texts that differ only in their literals
 //!   custom_plan    plans for particular values of parameters
 //! ```
@@ -99,6 +100,7 @@ mod locking;
 pub mod logical_replication;
 pub mod login;
 mod memory_admission;
+mod named_statements;
 mod notifications;
 mod past;
 pub mod peers;
@@ -150,9 +152,10 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::types::context::LOCALITY_SETTING;
 use api::{ResultSink, SessionStart, TransactionStatus};
 use environment::Environment;
+use extended::Portal;
 pub use extended::RESULT_TYPE_CHANGED;
-use extended::{Portal, Statement};
 pub use forward::Backups;
+use named_statements::KeptStatement;
 use settings::Settings;
 use transaction::OpenTransaction;
 
@@ -189,7 +192,7 @@ pub struct Session {
     settings_at_begin: Option<Settings>,
     local_settings: BTreeMap<String, String>,
     /// Shared with checkpoints.
-    statements: Arc<BTreeMap<String, Arc<Statement>>>,
+    statements: Arc<BTreeMap<String, KeptStatement>>,
     portals: portals::Portals,
     /// Portals that the running statement has closed, and that a retry opens again.
     closed_portals: Vec<Portal>,

@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use super::api::Field;
 use super::cumulative::PlanIdentity;
 use super::custom_plan::CustomPlans;
+use super::named_statements::BYTES_PER_TEXT_BYTE;
 use crate::catalog::descriptor::Oid;
 use crate::catalog::objects::Kind;
 use crate::catalog::snapshot::{Basis, CatalogSnapshot};
@@ -32,6 +33,8 @@ use crate::types::DataType;
 const CAPACITY: usize = 2048;
 /// Texts longer than this are planned each time: generated INSERTs of a million rows must not fill the cache.
 const MAX_TEXT_BYTES: usize = 16 * 1024;
+/// The approximate bytes of a plan, for each byte of its text.
+const PLAN_BYTES_PER_TEXT_BYTE: usize = 40;
 /// Templates that are remembered from their first coming to their second; a later one may take the place of an earlier one.
 const SEEN: usize = 4096;
 
@@ -205,6 +208,23 @@ impl PlanCache {
     /// Entries now.
     pub fn entries(&self) -> usize {
         self.entries.lock().len()
+    }
+
+    /// Keeps the newest plans that take about `bytes`, and as much of templates.
+    pub fn shrink_to(&self, bytes: usize) {
+        keep_newest(&self.entries, bytes, |key| key.text.len() * PLAN_BYTES_PER_TEXT_BYTE);
+        keep_newest(&self.templates.known, bytes, |key| key.text.len() * BYTES_PER_TEXT_BYTE);
+    }
+}
+
+fn keep_newest<K, V>(entries: &Mutex<IndexMap<K, V, rustc_hash::FxBuildHasher>>, bytes_max: usize, bytes_of: impl Fn(&K) -> usize) {
+    let (mut entries, mut bytes) = (entries.lock(), 0);
+    let newest_evicted = entries.keys().rposition(|key| {
+        bytes += bytes_of(key);
+        bytes > bytes_max
+    });
+    if let Some(position) = newest_evicted {
+        entries.drain(..=position);
     }
 }
 

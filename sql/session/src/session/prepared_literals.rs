@@ -28,7 +28,7 @@ use crate::types::{DataType, to_text};
 use crate::value::neutral_session;
 
 /// What a statement remembers of its first binding.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct PreparedLiterals {
     /// Each composite or enum literal, with the text that its value had when it was read.
     catalog_values: Vec<(TypedLiteral, String)>,

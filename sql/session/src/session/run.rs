@@ -130,6 +130,7 @@ impl Session {
         SqlCounters::add(&self.db.counters.plans);
         let planned = Arc::new(self.plan_anew(&catalog, parsed, declared, Some(self.env.role), &[]).await?);
         if cache {
+            self.db.evict_under_pressure();
             self.db.plans.insert(key, planned.clone(), &catalog);
         }
         Ok(planned)

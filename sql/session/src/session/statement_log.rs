@@ -84,8 +84,12 @@ impl Session {
             Statement::Prepare { statement, .. } => self.kind_of(&statement.statement),
             Statement::Explain(options, inner) if options.analyze => self.kind_of(&inner.statement),
             Statement::Execute { name, .. } => {
-                let prepared = self.statements.get(name).and_then(|prepared| prepared.parsed.as_ref());
-                if prepared.is_some_and(|parsed| matches!(parsed.statement, Statement::Dml(_))) {
+                let prepared = self.statement_named(name).ok();
+                if prepared
+                    .as_ref()
+                    .and_then(|prepared| prepared.parsed.as_ref())
+                    .is_some_and(|parsed| matches!(parsed.statement, Statement::Dml(_)))
+                {
                     StatementKind::Mod
                 } else {
                     StatementKind::Other

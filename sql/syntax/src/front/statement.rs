@@ -13,17 +13,17 @@ pub use super::schema::nodes::*;
 use super::variables::Variables;
 use crate::error::SqlError;
 
-/// A syntax tree that is dropped on a stack large enough for its depth.
+/// A syntax tree that is dropped on a stack large enough for its depth. Clones share it.
 #[derive(Clone, Debug)]
 pub struct Ast<T> {
-    inner: Option<Box<T>>,
+    inner: Option<Arc<T>>,
     weight: usize,
 }
 
 impl<T> Ast<T> {
     /// Wraps a tree; `weight` as [`super::lex::weight`] measures it.
     pub fn new(inner: T, weight: usize) -> Self {
-        Ast { inner: Some(Box::new(inner)), weight }
+        Ast { inner: Some(Arc::new(inner)), weight }
     }
 }
 
