@@ -42,7 +42,8 @@ fn an_evicted_statement_keeps_its_literals_and_result_type() {
 
         let mut pressure = Charge::default();
         pressure.set(&memory, BUDGET_BYTES / 4 * 3 - 1);
-        other.all("alter table t add b int; select 2").await;
+        other.prepare("newest", "select 2").await.unwrap();
+        other.all("deallocate newest; alter table t add b int").await;
         assert_eq!(gateways.database(0).prepared_statement_bytes(), 0);
 
         idle.all("set timezone = 'Asia/Tokyo'").await;

@@ -258,7 +258,7 @@ fn no_threshold_of_a_special_access_path_is_a_cliff() {
         }),
         ("EXISTENCE_ENTRIES", EXISTENCE_ENTRIES.usual() as usize, |n| {
             let query = format!("select * from generate_series(1, 3) i where exists (select from t where a = i and b + i >= {n})");
-            with_rows(&format!("select i / {n}, i % {n} from generate_series(1, 30 * {n}) i"), &query)
+            with_rows(&format!("select i / {n}, i % {n} from generate_series(1, 1400) i"), &query)
         }),
         ("INLINE_BYTES", INLINE_BYTES.usual(), |n| on_rows(20, &format!("update t set s = repeat('x', {n}); table t"))),
         ("LINEAR_KNOWN_KEYS", LINEAR_KNOWN_KEYS.usual(), |n| {

@@ -217,9 +217,10 @@ fn many_sessions_stay_within_the_budget() -> Result<()> {
 fn prepared_statements_of_idle_sessions_are_evicted() -> Result<()> {
     within_budget("prepared-statements", 358, |port, _| {
         let mut sessions = (0..20).map(|_| connect(port)).collect::<Result<Vec<_>>>()?;
-        let nulls = "NULL, ".repeat(1500);
+        let zeros = ",0".repeat(3000);
         for (number, session) in sessions.iter_mut().enumerate() {
-            (0..30).try_for_each(|name| expect(session, &format!("PREPARE p{name} AS SELECT coalesce({number}, {nulls} 0)"), ""))?;
+            (0..30)
+                .try_for_each(|name| expect(session, &format!("PREPARE p{name} AS SELECT (ARRAY[{number}{zeros}])[1] AS c{name}"), ""))?;
         }
         expect(&mut connect(port)?, "SELECT count(DISTINCT md5(g::text)) FROM generate_series(1, 50000) g", "50000")?;
         sessions.iter_mut().enumerate().try_for_each(|(number, session)| expect(session, "EXECUTE p0", &number.to_string()))
