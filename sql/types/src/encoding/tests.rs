@@ -81,12 +81,31 @@ fn text_in_arrays_and_records_is_converted() {
     assert_eq!(latin1.decode_binary(DataType::TEXT_ARRAY, &received).unwrap(), sent);
 }
 
+/// PostgreSQL writes the euro sign in GBK as the byte 0x80, and refuses to read that byte (`postgresql.txt`).
+fn is_write_only(encoding: Encoding, character: char) -> bool {
+    encoding == Encoding::GBK && character == '€'
+}
+
+#[test]
+fn every_other_character_that_is_written_can_be_read() {
+    for encoding in (0..42).filter_map(Encoding::numbered).filter(|encoding| !encoding.passes()) {
+        let (table, mut code) = (table::of(encoding), vec![]);
+        for character in '\u{80}'..='\u{ffff}' {
+            code.clear();
+            if table.append(character, &mut code) {
+                assert_eq!(encoding.decode(&code).is_err(), is_write_only(encoding, character), "{character:?} in {}", encoding.name());
+            }
+        }
+    }
+}
+
 proptest! {
     #[test]
     fn cut_anywhere_the_text_is_the_same(text: String, number in 0..42, cut: prop::sample::Index) {
         let encoding = Encoding::numbered(number).unwrap();
         prop_assume!(!encoding.passes());
-        let text: String = text.chars().filter(|c| *c != '\0' && encoding.encode(&c.to_string()).is_ok()).collect();
+        let is_readable = |c: &char| *c != '\0' && !is_write_only(encoding, *c) && encoding.encode(&c.to_string()).is_ok();
+        let text: String = text.chars().filter(is_readable).collect();
         let bytes = encoding.encode(&text).unwrap().into_owned();
         let whole = encoding.decode_piece(&bytes);
         prop_assert_eq!(whole.used, bytes.len());
