@@ -4,6 +4,7 @@ mod adaptive_joins;
 mod advisory_batches;
 mod allocations;
 mod attribute_types;
+mod bulk_sinks;
 mod citext_search_path;
 mod client;
 mod colocation;

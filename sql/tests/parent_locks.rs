@@ -229,3 +229,50 @@ fn an_action_for_many_parents_locks_only_their_children() {
         S: select id from c => 99 100"
     ));
 }
+
+/// `A` and `C` are far from the rows, so they lock parents in the round of their unique keys.
+const ORDERS: &str = "S: create table p (id int primary key); insert into p values (1), (2), (3)
+    S: create table c (id int primary key, code int unique, p int references p); insert into c values (1, 1, 3)";
+
+#[test]
+fn a_distant_writer_holds_no_parent_while_it_waits_for_a_key() {
+    for statement in ["insert into c values (3, 2, 1)", "update c set code = 2, p = 1 where id = 1"] {
+        passes(&format!(
+            "{ORDERS}
+            B: begin; insert into c values (2, 2, 2)
+            A: begin
+            A: {statement} => waits
+            B: delete from p where id = 1
+            B: rollback
+            A: ...
+            C: select from p where id = 1 for update nowait => 55P03"
+        ));
+    }
+}
+
+#[test]
+fn a_distant_writer_reports_a_duplicate_before_a_missing_parent() {
+    passes(&format!(
+        "{ORDERS}
+        A: begin; savepoint s
+        A: insert into c values (2, 1, 9) => 23505
+        A: rollback to s
+        A: insert into c values (2, 2, 9) => 23503
+        A: rollback to s
+        B: begin; delete from p where id = 1
+        A: insert into c values (2, 2, 1) => waits
+        B: commit
+        A: ... => 23503"
+    ));
+}
+
+#[test]
+fn a_merge_that_changes_no_key_lets_others_lock_for_key_share() {
+    for (assignment, outcome) in [("code = 5", "55P03"), ("p = 1", "1")] {
+        passes(&format!(
+            "{ORDERS}
+            A: begin; merge into c using (values (1)) s (id) on c.id = s.id when matched then update set {assignment}
+            B: select id from c where id = 1 for key share nowait => {outcome}"
+        ));
+    }
+}

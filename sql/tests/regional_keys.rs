@@ -11,7 +11,7 @@ use crate::regions::place;
 const SECOND: Duration = Duration::from_secs(1);
 
 /// A client in each of America, Europe and Asia.
-async fn three_regions(schema: &str) -> (Gateways, [Client; 3]) {
+pub async fn three_regions(schema: &str) -> (Gateways, [Client; 3]) {
     let gateways = Gateways::start(21).await;
     let mut clients = [gateways.client(0).await, gateways.client(1).await, gateways.client(2).await];
     for (action, region) in ["primary", "add", "add"].into_iter().zip(REGIONS) {

@@ -19,11 +19,11 @@ use meridian_txn::solo::REGIONS;
 const RUNS: usize = 4;
 
 /// What is wished, by where it begins.
-async fn wishes(gateways: &Gateways) -> Vec<(Vec<u8>, SpanConfig)> {
+pub async fn wishes(gateways: &Gateways) -> Vec<(Vec<u8>, SpanConfig)> {
     let before = span_config_key(&[]).len();
     let mut txn = gateways.nodes[0].begin(TxnOptions::default());
     let (span, direction, columns) = (span_config_rows(), Direction::Forward, Columns::All);
-    let page = txn.scan(Scan { span, direction, columns, limit_rows: 0, limit_bytes: 0, program: None, lock: None }).await;
+    let page = txn.scan(Scan { span, direction, columns, limit_rows: 0, limit_bytes: 1 << 20, program: None, lock: None }).await;
     txn.rollback().await;
     let rows = page.expect("wishes are read").rows;
     rows.iter().map(|(key, wishes)| (key[before..].to_vec(), SpanConfig::from_stored(wishes).expect("wishes"))).collect()

@@ -256,6 +256,32 @@ fn reported_trips_explain_the_time_of_first_and_repeated_runs() {
     });
 }
 
+/// Name and text of the writes of an application, and the schema that they need.
+const WRITES_IN_A_BLOCK: [(&str, &str); 4] = [
+    ("`INSERT` with a serial key, a unique column and two foreign keys", "insert into post (slug, t, item) values ({n}, 7, 7)"),
+    ("`UPDATE` by key", "update post set views = views + 1 where id = 1"),
+    ("the same with a new unique value and a new parent", "update post set slug = -{n}, t = {m} where id = 1"),
+    ("`DELETE` by key", "delete from post where id = {m}"),
+];
+const POSTS: &str = "create table post (id serial primary key, slug int unique, t int references t, item int references item, views int); \
+    insert into post (slug, t, item, views) select n, 1, 1, 0 from generate_series(1, 300) n";
+
+#[test]
+fn the_writes_of_a_block_travel_as_often_as_the_manual_says() {
+    simulated(async {
+        let mut counting = Counting::start().await;
+        counting.client.all(POSTS).await;
+        counting.lead(ELSEWHERE, ELSEWHERE, false).await;
+        let mut table = "| in a block | the statement | its commit |\n|---|---:|---:|\n".to_owned();
+        for (name, text) in WRITES_IN_A_BLOCK {
+            let whole = counting.count(|n| format!("begin; {}; commit", numbered(text, n))).await;
+            let statement = counting.count(|n| format!("begin; {}; rollback", numbered(text, n))).await;
+            let _ = writeln!(table, "| {name} | {statement} | {} |", whole - statement);
+        }
+        compare_with_manual("trips in a block", &table);
+    });
+}
+
 fn compare_with_manual(name: &str, table: &str) {
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/evidence/cost.md");
     let text = std::fs::read_to_string(&page).expect("docs/evidence/cost.md");

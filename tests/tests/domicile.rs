@@ -36,6 +36,8 @@ const SCHEMA: &str = "
     CREATE TABLE passport (number text PRIMARY KEY, scan text) LOCALITY REGIONAL BY TABLE IN \"eu-west\";
     CREATE TABLE audit (id uuid PRIMARY KEY DEFAULT gen_random_uuid()) LOCALITY GLOBAL;
     CREATE TABLE ledger (id uuid PRIMARY KEY DEFAULT gen_random_uuid()) LOCALITY REGIONAL BY TABLE IN \"us-east\";
+    CREATE TABLE visit (guest text PRIMARY KEY, code text UNIQUE, notes text) LOCALITY REGIONAL BY ROW;
+    CREATE TABLE stay (guest text PRIMARY KEY, code text UNIQUE, notes text) WITH (colocate_by = guest) LOCALITY REGIONAL BY ROW;
     CREATE PUBLICATION passports FOR TABLE passport;";
 
 /// Writes confined rows whose primary keys are secret: alone, beside rows of other places, into a change log and in a range that splits.
@@ -53,6 +55,21 @@ async fn write_secret_keys(client: &Client) -> Result<Vec<String>> {
         client.batch_execute(&format!("BEGIN; {rows}; {other}; COMMIT")).await?;
     }
     Ok(numbers)
+}
+
+/// Loads the empty tables with so many confined rows that they get new storage, and are written as files.
+async fn load_secrets(client: &Client) -> Result<Vec<String>> {
+    let mut secrets = Vec::new();
+    for table in ["visit", "stay"] {
+        let [guest, code] = [(); 2].map(|()| Alphanumeric.sample_string(&mut rand::rng(), 24));
+        let storage = async || client.query_one(&format!("SELECT pg_relation_filenode('{table}')::text"), &[]).await.map(|row| row.get(0));
+        let before: String = storage().await?;
+        let rows = format!("SELECT '{guest}' || g, '{code}' || g, repeat(md5(g::text), 20) FROM generate_series(1, 10000) g");
+        client.batch_execute(&format!("INSERT INTO {table} {rows}")).await?;
+        ensure!(storage().await? != before, "{table} has got no new storage");
+        secrets.extend([guest, code]);
+    }
+    Ok(secrets)
 }
 
 /// Whether every range of a table has one replica, and each region one of its ranges if it is `spread`.
@@ -132,7 +149,7 @@ async fn no_file_elsewhere_has_a_value() -> Result<()> {
     clients[1].execute("INSERT INTO diary (entry) VALUES ($1)", &[&entry]).await?;
     clients[0].batch_execute("DROP INDEX noted; ANALYZE person; ANALYZE diary").await?;
     clients[1].execute("DELETE FROM diary", &[]).await?;
-    let numbers = write_secret_keys(&clients[1]).await?;
+    let numbers = [load_secrets(&clients[1]).await?, write_secret_keys(&clients[1]).await?].concat();
     // Only flushed rows count towards the size of a range, and a restart flushes them.
     cluster.act("restart", 2)?;
     tokio::time::sleep(2 * AFTERWARDS).await;

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use futures::future::try_join_all;
 use meridian_tests::distance::Regions;
 use meridian_tests::process::Scratch;
@@ -12,7 +12,9 @@ const LIMIT: Duration = Duration::from_secs(90);
 const SCHEMA: &str = "\
     CREATE TABLE page (id int PRIMARY KEY, slug text UNIQUE, views int NOT NULL); INSERT INTO page VALUES (1, 'home', 0);
     CREATE TABLE mutex (id int PRIMARY KEY); INSERT INTO mutex VALUES (1);
-    CREATE TABLE hot (id int PRIMARY KEY, n int NOT NULL); INSERT INTO hot VALUES (1, 0)";
+    CREATE TABLE hot (id int PRIMARY KEY, n int NOT NULL); INSERT INTO hot VALUES (1, 0);
+    CREATE TABLE post (id serial PRIMARY KEY, slug int UNIQUE, page int REFERENCES page, mutex int REFERENCES mutex, n int);
+    CREATE TABLE reply (id int PRIMARY KEY, post int REFERENCES post); CREATE INDEX ON reply (post)";
 const READS: &str = "SELECT views FROM page WHERE id = 1; SELECT id FROM page WHERE slug = 'home'; SELECT count(*) FROM page";
 
 /// The last value that the statements return.
@@ -78,6 +80,29 @@ async fn count_under_a_mutex(regions: &Regions, node: usize) -> Result<()> {
     Ok(())
 }
 
+/// Each write of a block at `node` and its commit must take their trips in one round of all three. Background work takes trips too.
+async fn check_trips_of_writes(regions: &Regions, node: usize) -> Result<()> {
+    let client = regions.client(node, "app").await?;
+    let trips = async |sql: &str| -> Result<(u64, String)> {
+        let total = || regions.sum([node], "meridian_txn_trips_between_regions_total ").context("no metrics");
+        let (before, answer) = (total()?, value(&client, sql).await?);
+        Ok((total()? - before, answer))
+    };
+    let mut counted = Vec::new();
+    for _ in 0..10 {
+        let (insert, id) = trips("BEGIN; INSERT INTO post (slug, page, mutex) VALUES (1, 1, 1) RETURNING id").await?;
+        let mut round = vec![insert, trips("COMMIT").await?.0];
+        for statement in ["UPDATE post SET n = 1", "DELETE FROM post"] {
+            round.extend([trips(&format!("BEGIN; {statement} WHERE id = {id}")).await?.0, trips("COMMIT").await?.0]);
+        }
+        if round == [2, 1, 1, 1, 1, 1] {
+            return Ok(());
+        }
+        counted.push(round);
+    }
+    bail!("trips of INSERT, UPDATE and DELETE, each with its commit: {counted:?}")
+}
+
 #[tokio::test]
 async fn every_mode_reads_locally_and_misses_no_commit() -> Result<()> {
     let scratch = Scratch::new("local-reads")?;
@@ -102,6 +127,7 @@ async fn every_mode_reads_locally_and_misses_no_commit() -> Result<()> {
     }
     try_join_all([1, 1, 2].map(|node| count_under_a_mutex(&regions, node))).await?;
     ensure!(value(&asia, "SELECT views FROM page").await? == "12");
+    check_trips_of_writes(&regions, 2).await?;
 
     value(&america, "ALTER DATABASE app SET local_reads = regional").await?;
     eventually("no table closes ahead", async || Ok(state(&asia, "page").await? == "regional")).await?;

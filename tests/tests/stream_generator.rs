@@ -165,3 +165,29 @@ fn random_transactions_have_the_events_of_postgresql() -> Result<()> {
 fn spilled_transactions_have_the_same_events() -> Result<()> {
     compare(&Meridian::start_with_env(&[("MERIDIAN_PROPOSAL_BYTES", "64")])?, TRANSACTIONS / 5)
 }
+
+/// Rows are loaded in key order and changed once, so both servers visit them in the same order.
+#[cfg(debug_assertions)]
+#[test]
+fn files_and_pages_have_the_same_events() -> Result<()> {
+    let low = "BULK_LOAD_ROWS,INGEST_LOAD_BYTES,INGEST_FILE_BYTES,BATCH_ROWS,PAGE_WRITE_ROWS,WRITTEN_PAGE_ROWS,PAGE_BYTES";
+    let (postgres, node) = (logical_postgres()?, Meridian::start_with_env(&[("MERIDIAN_LOW_THRESHOLDS", low)])?);
+    let schema = "CREATE TABLE t (id int PRIMARY KEY, code int UNIQUE, v text); CREATE TABLE whole (LIKE t INCLUDING ALL);
+        ALTER TABLE whole REPLICA IDENTITY FULL; CREATE PUBLICATION everything FOR ALL TABLES;
+        CREATE PUBLICATION chosen FOR TABLE t WHERE (id % 5 > 0)";
+    let statements = [
+        "INSERT INTO @ SELECT g, g, md5(g::text) FROM generate_series(1, 300) g",
+        "BEGIN; SAVEPOINT s; DELETE FROM @; ROLLBACK TO s; DELETE FROM @ WHERE id % 3 = 0; COMMIT",
+        "UPDATE @ SET code = -code, v = upper(v)",
+    ];
+    let [expected, found] = [postgres.port, node.port].map(|port| -> Result<_> {
+        let changes = statements.iter().flat_map(|statement| ["t", "whole"].map(|table| statement.replace('@', table)));
+        [schema.to_owned(), CREATE_SLOT.to_owned()].into_iter().chain(changes).try_for_each(|sql| At(port).run(&sql))?;
+        let mut client = Client::connect(port, USER, DATABASE)?;
+        Ok([events(&mut client, "everything")?, events(&mut client, "chosen")?].concat())
+    });
+    let (expected, found) = (expected?, found?);
+    ensure!(expected.len() > 1200, "only {} events", expected.len());
+    ensure!(expected == found, "{:?}", expected.iter().zip(&found).find(|(left, right)| left != right));
+    Ok(())
+}

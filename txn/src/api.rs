@@ -5,6 +5,7 @@
 
 mod calls;
 pub(crate) mod change_log;
+mod load;
 mod lock_mode;
 mod notifications;
 mod object_locks;
@@ -30,6 +31,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::calls::{CallFailure, CallHandler};
 pub use self::change_log::{ChangeChunk, ChangeStore, PolledCommits, RecordReader, RecordedCommit};
+pub use self::load::{LoadMethod, LoadSize, LoadTarget};
 pub use self::lock_mode::{LockMode, ObjectLock};
 pub(crate) use self::notifications::{Delivery, QueueShare};
 pub use self::notifications::{Inbox, Notification, NotificationLoss, NotificationQueue};

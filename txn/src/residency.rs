@@ -8,6 +8,8 @@
 //! 3. Then the schema change goes on.
 //!
 //! If the schema change is rolled back, an empty range and its wishes are left.
+//!
+//! A load does the same for any new storage that has a placement, so that its files do not have to move after the commit.
 
 use std::time::Duration;
 

@@ -18,6 +18,10 @@ fn key(n: usize) -> Key {
     Key::from(format!("\x10{n:05}"))
 }
 
+fn method(txn: &Txn) -> LoadMethod {
+    txn.load_method(&LoadTarget::new(table().start), LoadSize::Large)
+}
+
 fn table() -> Span {
     Span::prefix("\x10")
 }
@@ -90,7 +94,7 @@ async fn count(txn: &mut Txn) -> usize {
 async fn load(txn: &mut Txn) {
     let all = rows(0..ROWS);
     for portion in all.chunks(64) {
-        assert!(txn.can_lay(&table()));
+        assert_eq!(method(txn), LoadMethod::Intents);
         txn.lay(portion.to_vec()).await.unwrap();
     }
     txn.settle_laid().await.unwrap();
@@ -155,7 +159,7 @@ async fn a_key_that_exists_is_named() {
         Err(error) => error,
     };
     assert_eq!(error, KvError::KeyExists { key: key(77) });
-    assert!(!txn.can_lay(&table()));
+    assert_eq!(method(&txn), LoadMethod::Buffer);
     txn.rollback().await;
     assert_eq!(store.count().await, 1);
     // In an earlier portion of its own.
@@ -181,7 +185,7 @@ async fn what_is_kept_can_be_read_changed_and_deleted() {
     assert_eq!(got[0], Got::Value(Some(Bytes::from_static(b"value 5"))));
     txn.put(key(5), Bytes::from_static(b"changed"), Expect::AsRead).unwrap();
     txn.delete(key(6)).unwrap();
-    assert!(!txn.can_lay(&table()), "a row waits for the commit");
+    assert_eq!(method(&txn), LoadMethod::Buffer, "a row waits for the commit");
     let mark = txn.savepoint();
     txn.delete(key(7)).unwrap();
     txn.rollback_to(mark).unwrap();

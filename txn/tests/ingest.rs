@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use meridian_clock::Timestamp;
 use meridian_clock::controls::{Control, switch_off};
-use meridian_storage::key::CLUSTER_PREFIX;
+use meridian_storage::key::{BUCKET_PREFIX, CLUSTER_PREFIX};
 use meridian_storage::mvcc::{self, Direction, Export, Selection};
 use meridian_storage::{Key, Span};
 use meridian_txn::Txn;
@@ -28,7 +28,7 @@ fn storage() -> Span {
 
 async fn load(txn: &mut Txn, batches: [std::ops::Range<u8>; 2]) -> Result<(), KvError> {
     txn.declare_new_storage(PREFIX.clone());
-    txn.begin_ingest(&PREFIX).await?;
+    txn.begin_ingest(&LoadTarget::new(PREFIX.clone())).await?;
     for batch in batches {
         txn.ingest(&PREFIX, rows(batch)).await?;
     }
@@ -135,6 +135,53 @@ async fn cleanup_waits_for_the_transaction_and_then_leaves_nothing() {
     }
 }
 
+/// Another table has an intent in the first bucket, between the load's rows.
+#[tokio::test(start_paused = true)]
+async fn a_load_into_buckets_passes_other_tables_and_is_cleaned_up_without_them() {
+    for commits in [false, true] {
+        let store = Store::new(1, 1 << 20).await;
+        let buckets: Vec<Key> = (0..3).map(|n| vec![BUCKET_PREFIX, 0, 0, 0, 1, 0, 0, 0, n].into()).collect();
+        let in_bucket = |bucket: &Key| rows(0..2).into_iter().map(|(key, value)| ([&bucket[..], &key].concat().into(), value)).collect();
+        let loaded: Vec<(Key, Bytes)> = buckets.iter().flat_map::<Vec<_>, _>(in_bucket).collect();
+        let neighbour: (Key, Bytes) = ([&buckets[0][..], &storage().end].concat().into(), "other".into());
+        let mut other = store.begin(0);
+        other.lay(vec![neighbour.clone()]).await.unwrap();
+        other.settle_laid().await.unwrap();
+
+        let (mut txn, target) = (store.begin(2), LoadTarget { prefix: PREFIX.clone(), buckets });
+        txn.declare_new_storage(PREFIX.clone());
+        txn.begin_ingest(&target).await.unwrap();
+        txn.ingest(&PREFIX, loaded.clone()).await.unwrap();
+        tokio::time::timeout(Duration::from_secs(1), txn.finish_ingest(&PREFIX)).await.unwrap().unwrap();
+        other.commit().await.unwrap();
+        txn.begin_statement();
+        let second = Span::prefix([&target.buckets[1][..], &PREFIX].concat());
+        assert_eq!(scan(&mut txn, second, Direction::Forward, 0, None).await.unwrap(), loaded[2..4]);
+        if commits {
+            txn.commit().await.unwrap();
+        }
+        drop(txn);
+
+        sleep(Duration::from_secs(180)).await;
+        let mut expected = if commits { loaded } else { Vec::new() };
+        expected.push(neighbour);
+        expected.sort();
+        assert_eq!(scan(&mut store.begin(0), Span::prefix(vec![BUCKET_PREFIX]), Direction::Forward, 0, None).await.unwrap(), expected);
+        assert_eq!(owner_records(&store).await, []);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn cleanup_deletes_the_span_configurations_of_a_failed_load() {
+    let store = Store::new(1, 1 << 20).await;
+    let [own, next] = [PREFIX.clone(), storage().end].map(|start| (start, span_config::SpanConfig::default()));
+    meridian_txn::prepare(&store.nodes[0], &[own, next], Duration::from_secs(1)).await.unwrap();
+    load(&mut store.begin(2), [0..5, 5..9]).await.unwrap();
+    sleep(Duration::from_secs(180)).await;
+    let left = scan(&mut store.begin(0), span_config::span_config_rows(), Direction::Forward, 0, None).await.unwrap();
+    assert_eq!(left.into_iter().map(|(key, _)| key).collect::<Vec<_>>(), [span_config::span_config_key(&storage().end)]);
+}
+
 /// The ranges that a load of three batches adds, if others make so many `commits` in its range before the load, and after each batch.
 async fn ranges_added(commits: [u8; 4]) -> usize {
     let store = Store::new(1, 0).await;
@@ -150,7 +197,7 @@ async fn ranges_added(commits: [u8; 4]) -> usize {
     commit(commits[0]).await;
     let (before, mut txn) = (store.host.ranges().len(), store.begin(2));
     txn.declare_new_storage(PREFIX.clone());
-    txn.begin_ingest(&PREFIX).await.unwrap();
+    txn.begin_ingest(&LoadTarget::new(PREFIX.clone())).await.unwrap();
     for (batch, times) in (0..).zip(&commits[1..]) {
         txn.ingest(&PREFIX, rows(3 * batch..3 * batch + 3)).await.unwrap();
         sleep(Duration::from_millis(100)).await;

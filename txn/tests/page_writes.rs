@@ -18,10 +18,10 @@ use crate::spill::{FOR_UPDATE, Store, get, key, update, value};
 async fn with_page(store: &Store) -> Box<Txn> {
     let (mut txn, span) = (store.begin(2), Span::new(key(2), key(7)));
     update(&mut txn, [0], LockStrength::Update).await;
-    assert!(txn.can_write_pages(&span) && !txn.can_write_pages(&Span::new(key(0), key(7))));
     let scan =
         Scan { span, direction: Direction::Forward, columns: Columns::All, limit_rows: 9, limit_bytes: 999, program: None, lock: None };
-    assert_eq!(txn.read_page(scan).await.unwrap().rows.len(), 5);
+    assert!(txn.read_page(Scan { span: Span::new(key(0), key(7)), ..scan.clone() }).await.unwrap().is_none());
+    assert_eq!(txn.read_page(scan).await.unwrap().unwrap().rows.len(), 5);
     txn
 }
 

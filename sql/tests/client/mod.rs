@@ -44,6 +44,7 @@ pub struct Gateways {
     databases: Vec<Arc<Database>>,
     pub entropy: Entropy,
     next_pid: AtomicI32,
+    pub engine: Arc<MemoryEngine>,
     pub cluster: Arc<solo::Cluster>,
     pub nodes: Vec<Arc<Kv>>,
 }
@@ -63,7 +64,8 @@ impl Gateways {
         let origin = tokio::time::Instant::now();
         let clock = || Clock::new(Arc::new(SimulatedClock::new(origin, 1_750_000_000_000_000_000))).expect("a simulated clock starts");
         let members = (0..nodes).map(|_| (clock(), TaskGroup::new())).collect();
-        let (cluster, nodes) = solo::Cluster::start(Arc::new(MemoryEngine::new()), members, REPLICAS, &entropy, config);
+        let engine = Arc::new(MemoryEngine::new());
+        let (cluster, nodes) = solo::Cluster::start(engine.clone(), members, REPLICAS, &entropy, config);
         cluster.set_apply_delay(Some(Duration::from_millis(3)));
         cluster.set_network(solo::NetworkFaults { delay_ms_max: 3, ..Default::default() });
         nodes[0].split_at(keys::catalog_end()).await.expect("splits");
@@ -73,7 +75,7 @@ impl Gateways {
             databases.push(Database::new(kv, entropy.fork(&format!("gateway {n}")), std::env::temp_dir()));
         }
         databases[0].bootstrap().await.expect("a first catalog");
-        Gateways { databases, entropy, next_pid: AtomicI32::new(1), cluster, nodes }
+        Gateways { databases, entropy, next_pid: AtomicI32::new(1), engine, cluster, nodes }
     }
 
     pub fn database(&self, gateway: usize) -> &Database {

@@ -9,7 +9,9 @@ use bytes::Bytes;
 use meridian_clock::Timestamp;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
-use meridian_txn::api::{Columns, Expect, Get, Got, KvError, LockStrength, LockWait, Locking, Scan, TxnOptions};
+use meridian_txn::api::{
+    Columns, Expect, Get, Got, KvError, LoadMethod, LoadSize, LoadTarget, LockStrength, LockWait, Locking, Scan, TxnOptions,
+};
 use meridian_txn::{Kv, Txn};
 
 use super::history::{Op, Outcome, TxnId, VersionId, decode, encode};
@@ -165,7 +167,7 @@ impl Session {
     pub async fn lay(&mut self, within: &Span, keys: &[Key]) -> Result<(), KvError> {
         self.think().await;
         self.doing(|| format!("lays {} rows from {:?}", keys.len(), keys.first()));
-        if !self.txn.can_lay(within) {
+        if self.txn.load_method(&LoadTarget::new(within.start.clone()), LoadSize::Small) != LoadMethod::Intents {
             return Err(KvError::Internal("a transaction that has written nothing else may lay rows".into()));
         }
         let mut rows = Vec::with_capacity(keys.len());

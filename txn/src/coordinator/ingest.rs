@@ -6,28 +6,34 @@
 //!   finish   from here on the transaction reads the rows                          (Y3, `new_storage`)
 //!   commit   publishes the storage in the catalog, and deletes the owner record
 //! ```
+//! Co-located storage has a span in each bucket, between the rows of other tables. A request latches everything between its first and its last key,
+//! so it carries the rows of one bucket only.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::future::join_all;
+use futures::StreamExt as _;
 use meridian_clock::Timestamp;
 use meridian_clock::memory::Charge;
 use meridian_clock::thresholds::INGEST_RANGE_BYTES;
-use meridian_storage::key::separator;
+use meridian_storage::key::{bucket_of, separator};
 use meridian_storage::mvcc::AttemptId;
 use meridian_storage::{Key, Span, Version};
 use tokio::sync::oneshot;
 
-use super::new_storage::Load;
-use super::{Gateway, State, Txn, check_size, next_attempt, snapshot, storage_owners};
-use crate::api::{Expect, KvError};
+use super::new_storage::{Load, without_bucket};
+use super::{Gateway, Txn, check_size, next_attempt, snapshot, storage_owners};
+use crate::api::{Expect, KvError, LoadTarget};
 use crate::request::{Header, Request, Response};
 use crate::router::{Backoff, SendError, unexpected};
 
 /// Batches in flight while the statement fills the next one.
 const BATCHES_IN_FLIGHT: usize = 2;
+/// Requests of one batch that are in flight at a time.
+const REQUESTS_AT_ONCE: usize = 64;
+/// The first version whose cleanup finds the rows of a failed load in buckets.
+const CO_LOCATED_LOADS: Version = Version::EXACT_BULK_LOCKS;
 
 /// The batches of a running load. Dropping them ends their retries.
 pub(super) struct Batches {
@@ -45,15 +51,16 @@ fn not_running() -> KvError {
 
 impl Txn {
     /// Whether new storage can be loaded without intents: it has not been read or written, and no newer savepoint is open.
-    pub fn can_ingest(&self, prefix: &Key) -> bool {
-        let is_unused = self.new_storage.unread.get(prefix).is_some_and(|declared| *declared >= self.buffer.last_savepoint());
-        let is_writable = self.state == State::Open && !self.options.read_only && !self.only_reads && self.options.as_of.is_none();
-        let is_supported = self.gateway.router.all_know(Version::LARGE_CLUSTERS);
-        is_unused && is_writable && is_supported && !self.has_written_in(&Span::prefix(prefix.clone()))
+    pub(super) fn can_ingest(&self, target: &LoadTarget) -> bool {
+        let is_unused = self.new_storage.unread.get(&target.prefix).is_some_and(|declared| *declared >= self.buffer.last_savepoint());
+        let version = if target.buckets.is_empty() { Version::LARGE_CLUSTERS } else { CO_LOCATED_LOADS };
+        is_unused && self.gateway.router.all_know(version) && !target.spans().any(|span| self.has_written_in(&span))
     }
 
-    pub(super) async fn begin_load(&mut self, prefix: &Key) -> Result<(), KvError> {
-        if !self.can_ingest(prefix) {
+    pub(super) async fn begin_load(&mut self, target: &LoadTarget) -> Result<(), KvError> {
+        self.check_open()?;
+        let prefix = &target.prefix;
+        if !self.can_ingest(target) {
             return Err(KvError::Internal("this storage cannot be ingested".into()));
         }
         self.new_storage.unread.remove(prefix);
@@ -61,7 +68,7 @@ impl Txn {
         self.spilling(prefix);
         let (gateway, record) = (self.gateway.clone(), storage_owners::record_key(prefix));
         self.also_waited(gateway.router.distance_of(&record));
-        let owner = gateway.record_owner(prefix, self.attempt).await?;
+        let owner = gateway.record_owner(target, self.attempt).await?;
         self.write(record, None, Expect::AsRead)?;
         let batches = Batches { in_flight: VecDeque::new(), range_bytes: 0, has_own_range: false, failure: None };
         self.new_storage
@@ -74,7 +81,7 @@ impl Txn {
         let sizes = || rows.iter().map(|(key, value)| key.len() + value.len());
         sizes().try_for_each(check_size)?;
         let (Some((first, _)), Some((last, _)), bytes) = (rows.first(), rows.last(), sizes().sum::<usize>()) else { return Ok(()) };
-        if !first.starts_with(prefix) || !last.starts_with(prefix) || !rows.is_sorted_by(|a, b| a.0 < b.0) {
+        if !rows.iter().all(|(key, _)| without_bucket(key).starts_with(prefix)) || !rows.is_sorted_by(|a, b| a.0 < b.0) {
             return Err(KvError::Internal("ingested rows must ascend within their storage".into()));
         }
         let (gateway, writer) = (self.gateway.clone(), next_attempt(&self.gateway, self.started));
@@ -84,7 +91,8 @@ impl Txn {
         // All nodes learn a boundary, so it must not be the key of a confined row.
         let is_confined = [first, last].iter().any(|key| gateway.router.span_configs().confined_start(key).is_some());
         let boundary = if is_confined { separator(first, last) } else { first.clone() };
-        if !is_confined || boundary != *last {
+        // Buckets belong to all co-located tables, and split by their size.
+        if bucket_of(last).is_none() && (!is_confined || boundary != *last) {
             batches.split_if_due(&gateway, prefix, &boundary, bytes, floor).await;
         }
         let (mut answer, answered) = oneshot::channel();
@@ -175,7 +183,8 @@ impl Gateway {
             let (mut parts, mut rest) = (Vec::new(), &rows[..]);
             while let Some((first, _)) = rest.first() {
                 let route = router.route(first).await?;
-                let (part, behind) = rest.split_at(rest.partition_point(|(key, _)| *key < route.span.end).max(1));
+                let length = rest.partition_point(|(key, _)| *key < route.span.end && bucket_of(key) == bucket_of(first));
+                let (part, behind) = rest.split_at(length.max(1));
                 parts.push((route, part));
                 rest = behind;
             }
@@ -183,7 +192,8 @@ impl Gateway {
             for (route, part) in &parts {
                 sends.push(router.send(route, &header, Request::Load { entries: part.to_vec() }));
             }
-            for (answer, (_, part)) in join_all(sends).await.into_iter().zip(&parts) {
+            let answers: Vec<_> = futures::stream::iter(sends).buffered(REQUESTS_AT_ONCE).collect().await;
+            for (answer, (_, part)) in answers.into_iter().zip(&parts) {
                 match answer {
                     Ok(Response::Committed(at)) => highest = highest.max(at),
                     Ok(other) => return Err(unexpected(&other)),

@@ -401,16 +401,25 @@ impl Txn {
         self.recording.get_or_insert_default().label = Some(label);
     }
 
-    /// Whether new rows of an index, all of whose entries lie in `within`, can be laid early.
-    pub fn can_lay(&self, within: &Span) -> bool {
-        let writable = !self.options.read_only && !self.only_reads && self.options.as_of.is_none();
+    /// The fastest way to write new rows into `target` now.
+    pub fn load_method(&self, target: &LoadTarget, size: LoadSize) -> LoadMethod {
+        if self.state != State::Open || self.options.read_only || self.only_reads || self.options.as_of.is_some() {
+            return LoadMethod::Buffer;
+        }
+        if size == LoadSize::Large && self.can_ingest(target) {
+            return LoadMethod::Files;
+        }
         // A new row in place of a deleted one needs its marker (R6).
-        let has_deletes = self.spilled().is_some_and(|spilled| spilled.within(within).any(|extent| extent.has_deletes));
-        self.state == State::Open && writable && !has_deletes && !self.buffer.keeps_back(within)
+        let has_deletes = |span: &Span| self.spilled().is_some_and(|spilled| spilled.within(span).any(|extent| extent.has_deletes));
+        if target.spans().any(|span| has_deletes(&span) || self.buffer.keeps_back(&span)) {
+            LoadMethod::Buffer
+        } else {
+            LoadMethod::Intents
+        }
     }
 
     /// Bulk load: writes rows whose keys must be new as intents right away, without lock, read or buffer. Only where
-    /// [`Txn::can_lay`] says so. A few portions are on their way at a time: an error may be that of an earlier one. After an error only
+    /// [`Txn::load_method`] says so. A few portions are on their way at a time: an error may be that of an earlier one. After an error only
     /// `rollback` is allowed; [`KvError::KeyExists`] names the key that was there, in the store or in an earlier portion. `rows` ascend by key.
     pub fn lay(&mut self, rows: Vec<(Key, Bytes)>) -> BoxFuture<'_, Result<(), KvError>> {
         Box::pin(async move {
@@ -429,15 +438,19 @@ impl Txn {
         })
     }
 
-    /// The first page of a forward scan of such a span, without locks. The read counts only if the page is written. The transaction becomes a large one.
-    pub fn read_page(&mut self, scan: Scan) -> BoxFuture<'_, Result<Page, KvError>> {
+    /// The first page of a forward scan, without locks, for [`Txn::write_page`]. The read counts only if the page is written. The transaction
+    /// becomes a large one. `None`: the rows of this span need locks of their own, for example because the transaction has written there.
+    pub fn read_page(&mut self, scan: Scan) -> BoxFuture<'_, Result<Option<Page>, KvError>> {
         Box::pin(async move {
-            self.count_read(false);
             self.check_open()?;
+            if !self.can_write_pages(&scan.span) {
+                return Ok(None);
+            }
+            self.count_read(false);
             self.note_scans(std::slice::from_ref(&scan));
             let outcome = self.read_unlocked_page(scan).await;
             self.check_snapshot()?;
-            self.settle(outcome)
+            self.settle(outcome).map(Some)
         })
     }
 
@@ -473,10 +486,11 @@ impl Txn {
         self.new_storage.unread.insert(prefix, self.buffer.position());
     }
 
-    /// Begins such a load. Until [`Txn::finish_ingest`] has succeeded, the transaction cannot commit, and must not write there in another way.
-    pub fn begin_ingest<'a>(&'a mut self, prefix: &'a Key) -> BoxFuture<'a, Result<(), KvError>> {
+    /// Begins a load with [`LoadMethod::Files`]. Until [`Txn::finish_ingest`] has succeeded, the transaction cannot commit, and must not write
+    /// the loaded indexes in another way.
+    pub fn begin_ingest<'a>(&'a mut self, target: &'a LoadTarget) -> BoxFuture<'a, Result<(), KvError>> {
         Box::pin(async move {
-            let outcome = self.begin_load(prefix).await;
+            let outcome = self.begin_load(target).await;
             self.settle(outcome)
         })
     }

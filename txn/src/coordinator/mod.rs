@@ -104,8 +104,8 @@ use smallvec::SmallVec;
 use tokio::time::Instant;
 
 use crate::api::{
-    CountRule, Expect, Get, Got, Isolation, Known, KvError, LockStrength, LockWait, Locking, OpenIds, Page, Savepoint, Scan, TxnOptions,
-    TxnStats, View,
+    CountRule, Expect, Get, Got, Isolation, Known, KvError, LoadMethod, LoadSize, LoadTarget, LockStrength, LockWait, Locking, OpenIds,
+    Page, Savepoint, Scan, TxnOptions, TxnStats, View,
 };
 use crate::attempt;
 use crate::config::Config;

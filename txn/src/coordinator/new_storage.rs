@@ -10,6 +10,7 @@ use std::ops::Bound;
 
 use meridian_clock::Timestamp;
 use meridian_clock::controls::Control;
+use meridian_storage::key::bucket_of;
 use meridian_storage::{Key, Span};
 
 use super::ingest::Batches;
@@ -17,7 +18,7 @@ use super::{Txn, storage_owners};
 use crate::request::{Header, VersionId};
 
 /// The length of a table's prefix. The prefix of an index may lie inside it.
-const TABLE_PREFIX_BYTES: usize = 5;
+pub(super) const TABLE_PREFIX_BYTES: usize = 5;
 
 #[derive(Default)]
 pub(super) struct NewStorage {
@@ -38,11 +39,17 @@ pub(super) struct Load {
     pub batches: Option<Batches>,
 }
 
-/// The longest prefix of `key` in `map`.
+/// The part of a key that names its storage, and all behind it.
+pub(super) fn without_bucket(key: &[u8]) -> &[u8] {
+    &key[bucket_of(key).map_or(0, <[u8]>::len)..]
+}
+
+/// The longest prefix of `key` in `map`, in any bucket.
 fn longest_prefix<'m, T>(map: &'m BTreeMap<Key, T>, key: &[u8]) -> Option<(&'m Key, &'m T)> {
     if map.is_empty() {
         return None;
     }
+    let key = without_bucket(key);
     let table = &key[..key.len().min(TABLE_PREFIX_BYTES)];
     map.range::<[u8], _>((Bound::Included(table), Bound::Included(key))).rfind(|(prefix, _)| key.starts_with(prefix))
 }

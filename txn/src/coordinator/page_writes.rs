@@ -17,7 +17,7 @@ use meridian_storage::{Key, Span, Version};
 use super::bulk::{Landed, send_all};
 use super::fetch::range_scan;
 use super::spill::Extent;
-use super::{State, Txn, check_size};
+use super::{Txn, check_size};
 use crate::api::{KvError, LockStrength, Page, Scan};
 use crate::leaseholder::covered;
 use crate::request::{Header, PageWrite, RangeScan, Request, Response, SpanRead};
@@ -37,10 +37,9 @@ fn no_page() -> KvError {
 
 impl Txn {
     /// Whether the rows of `span` can be changed with [`Txn::write_page`]: the transaction has not written there.
-    pub fn can_write_pages(&self, span: &Span) -> bool {
+    pub(super) fn can_write_pages(&self, span: &Span) -> bool {
         let has_special_reads = self.insists || self.guessed > 0 || self.present.is_some() || self.new_storage.is_ingested(&span.start);
-        let is_supported = self.state == State::Open && self.gateway.router.all_know(Version::LARGE_CLUSTERS);
-        is_supported && !has_special_reads && self.is_plain(span) && !self.has_written_in(span)
+        self.gateway.router.all_know(Version::LARGE_CLUSTERS) && !has_special_reads && self.is_plain(span) && !self.has_written_in(span)
     }
 
     fn pages(&mut self) -> Result<&mut Pages, KvError> {

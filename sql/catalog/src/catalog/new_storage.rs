@@ -5,12 +5,14 @@
 
 use std::collections::BTreeMap;
 
+use meridian_storage::Key;
+use meridian_txn::api::LoadTarget;
+
 use super::backup::storage_of;
 use super::changes::CatalogChanges;
-use super::colocation::ordinary_key;
+use super::colocation::{Buckets, ordinary_key};
 use super::descriptor::{Oid, RelationDescriptor, RelationKind};
 use super::keys::table_prefix;
-use super::locality::of_relation;
 use super::snapshot::CatalogSnapshot;
 
 /// Index ids from here up to twice this number contain an OID. Those of hidden indexes lie above.
@@ -26,15 +28,17 @@ pub(super) fn oid_of_index_id(index: u32) -> Option<Oid> {
     index.checked_sub(FIRST_UNIQUE_INDEX).filter(|oid| *oid < FIRST_UNIQUE_INDEX)
 }
 
-/// Whether a load can ingest this table's rows. Co-located tables share their prefixes, and a load of regional rows reads them while it runs.
-pub fn is_ingestible(relation: &RelationDescriptor) -> bool {
-    relation.table().is_some_and(|table| table.primary.buckets.is_none()) && relation.by_row().is_none()
+/// Whether the table may get new storage if it is empty. Partitions share theirs. The table's lock would stop the writers of the tables that
+/// its foreign keys connect it with.
+pub fn is_replaceable(relation: &RelationDescriptor) -> bool {
+    let is_partitioned = relation.partitioned.is_some() || relation.partition.is_some();
+    !is_partitioned && relation.table().is_some_and(|table| table.foreign_keys.is_empty() && table.referenced_by.is_empty())
 }
 
-/// Whether the table may get new storage if it is empty. Partitions share theirs, and a placement would apply to new storage only after the commit.
-pub fn is_replaceable(catalog: &CatalogSnapshot, relation: &RelationDescriptor) -> bool {
-    let is_partitioned = relation.partitioned.is_some() || relation.partition.is_some();
-    !is_partitioned && of_relation(catalog, relation.id).is_empty()
+/// The target of a load of the keys with this prefix, in `buckets` too if there are any.
+pub fn load_target(prefix: Vec<u8>, buckets: Option<Buckets>) -> LoadTarget {
+    let buckets = buckets.into_iter().flat_map(|buckets| buckets.prefixes(None));
+    LoadTarget { prefix: prefix.into(), buckets: buckets.map(|bucket| Key::copy_from_slice(&bucket)).collect() }
 }
 
 impl CatalogChanges {

@@ -10,22 +10,24 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use meridian_clock::thresholds;
-use meridian_storage::Span;
+use meridian_clock::thresholds::{BULK_LOAD_ROWS, INGEST_LOAD_BYTES};
+use meridian_storage::Key;
 use meridian_storage::row::{ColumnValue, references};
-use meridian_txn::api::KvError;
+use meridian_txn::api::{KvError, LoadMethod, LoadSize, LoadTarget};
 
-use super::context::{ExecContext, kv_error, table_of};
-use super::dml::checks::check_row;
-use super::dml::writer::{Pack, PackWriter, TableWriter, UniqueKeys};
-use super::ingest::{HeldRows, SortedLoad, storage_prefix};
+use super::context::{ExecContext, kv_error};
+use super::dml::checks::check_views;
+use super::dml::effects::{Change, Driver, RowRules};
+use super::dml::entry_arena::EntryArena;
+use super::dml::pipeline::LockedKeys;
+use super::dml::sink::{EntryList, Sink};
+use super::dml::writer::TableWriter;
+use super::ingest::{SortedLoad, may_get_storage, request_storage, storage_of};
 use super::large_values::with_values;
 use super::{fk, value};
 use crate::catalog::descriptor::RelationDescriptor;
-use crate::catalog::keys::index_prefix;
 use crate::catalog::large_values;
 use crate::error::{Result, SqlError};
-use crate::exec::monitor::{TableAccess, count_written};
 use crate::plan::node::RowChecks;
 use crate::types::Datum;
 
@@ -39,255 +41,283 @@ const RECENT_BATCHES: usize = 6;
 
 /// The line of a row in the input, if it has one.
 type Line = Option<u64>;
+/// The lines of some rows, and their primary entries.
+type SentRows = (Vec<Line>, Vec<(Key, Bytes)>);
+
+/// Rows that are not written yet.
+#[derive(Default)]
+struct Rows {
+    lines: Vec<Line>,
+    rows: Vec<Vec<Datum>>,
+    bytes: usize,
+}
+
+impl Rows {
+    fn push(&mut self, line: Line, row: &mut Vec<Datum>) {
+        self.bytes += value::row_size(row);
+        self.lines.push(line);
+        self.rows.push(std::mem::take(row));
+    }
+
+    fn is_full_batch(&self) -> bool {
+        self.rows.len() >= BULK_LOAD_ROWS.get() || self.bytes >= BATCH_BYTES
+    }
+
+    fn size(&self) -> LoadSize {
+        if self.bytes >= INGEST_LOAD_BYTES.get() { LoadSize::Large } else { LoadSize::Small }
+    }
+}
+
+enum Method {
+    /// The rows wait until it is known whether they are enough for files. `has_storage`: the table has new storage, or may get some.
+    Undecided {
+        has_storage: bool,
+    },
+    Buffer,
+    Intents,
+    Files(Box<SortedLoad>),
+}
 
 /// A load in progress. Rows given to [`BulkWriter::push`] are buffered; [`BulkWriter::finish`] writes the rest.
 pub(crate) struct BulkWriter {
     writer: TableWriter,
     checks: Arc<RowChecks>,
-    /// Where the entries of each index lie, and the chunks of large values.
-    spans: Vec<Span>,
-    /// For each row of this batch, the line that it comes from.
+    target: LoadTarget,
+    method: Method,
+    /// If the table has a region key: the rows whose parents have not been looked up yet.
+    unplaced: Option<Rows>,
+    /// Checked rows that wait for the method, or for the buffer.
+    waiting: Rows,
+    /// With the other methods: the lines of the present batch, and its entries by index.
     lines: Vec<Line>,
-    /// The rows themselves, until it is known that there are many.
-    rows: Vec<Vec<Datum>>,
-    /// If the table has a region key: the rows whose parents have not been looked up yet, with their lines and their bytes.
-    unplaced: Option<(Vec<Line>, Vec<Vec<Datum>>, usize)>,
-    /// From then on their entries, by index.
-    packs: Vec<PackWriter>,
-    bytes: usize,
+    entries: Vec<EntryList>,
+    arena: EntryArena,
+    recent: VecDeque<SentRows>,
     written: u64,
-    laying: bool,
-    /// Primary entries of the last batches.
-    recent: VecDeque<(Vec<Line>, Pack)>,
-    held: Option<HeldRows>,
-    sorted: Option<Box<SortedLoad>>,
+    /// Rows of COPY have lines. The source of an INSERT is still being read, and must not see what was written.
+    copies: bool,
 }
 
 impl BulkWriter {
     /// For a table.
     pub fn new(relation: &Arc<RelationDescriptor>, checks: Arc<RowChecks>) -> Result<Self> {
         let writer = TableWriter::new(relation)?;
-        let table = table_of(relation)?;
-        let mut spans: Vec<Span> = writer.layouts.iter().map(|l| Span::prefix(l.common_prefix().to_vec())).collect();
-        if !writer.large_columns.is_empty() {
-            let own = Span::prefix(index_prefix(table.storage_id, large_values::INDEX));
-            spans.push(if writer.layouts[0].has_buckets() { spans[0].clone() } else { own });
-        }
-        let (lines, rows, recent) = (Vec::new(), Vec::new(), VecDeque::new());
-        let packs = spans.iter().map(|_| PackWriter::default()).collect();
         Ok(BulkWriter {
+            entries: (0..=writer.layouts.len()).map(|_| EntryList::default()).collect(),
             writer,
             checks,
-            spans,
-            lines,
-            rows,
-            unplaced: relation.region_key().map(|_| Default::default()),
-            packs,
-            bytes: 0,
+            target: storage_of(relation)?,
+            method: Method::Buffer,
+            unplaced: relation.region_key().map(|_| Rows::default()),
+            waiting: Rows::default(),
+            lines: Vec::new(),
+            arena: EntryArena::default(),
+            recent: VecDeque::new(),
             written: 0,
-            laying: false,
-            recent,
-            held: None,
-            sorted: None,
+            copies: false,
         })
     }
 
     /// Lets the load be ingested. Its statement must write the table nowhere else.
-    pub(super) fn with_ingestion(self, cx: &ExecContext<'_>) -> Self {
-        BulkWriter { held: HeldRows::for_table(&self.writer, cx), ..self }
+    pub(super) fn with_ingestion(self) -> Self {
+        if self.writer.has_companions() { self } else { BulkWriter { method: Method::Undecided { has_storage: false }, ..self } }
     }
 
-    /// Decides whether the load is ingested, and writes the rows that have waited for that.
-    async fn release_held(&mut self, cx: &mut ExecContext<'_>) -> Result<()> {
-        let Some(held) = self.held.take() else { return Ok(()) };
-        // The session may have given the table new storage.
-        let present = cx.relation(self.writer.relation.id)?;
-        if held.is_large() && present.partition.is_none() && storage_prefix(&present)? != storage_prefix(&self.writer.relation)? {
-            *self = BulkWriter::new(&present, self.checks.clone())?;
-        }
-        if held.is_large() && cx.txn.can_ingest(&storage_prefix(&self.writer.relation)?) {
-            self.writer.prepare(cx).await?;
-            self.sorted = Some(Box::new(SortedLoad::begin(&self.writer, self.packs.len(), cx).await?));
-        }
-        for (line, mut row) in held.rows {
-            if self.add_checked(line, &mut row, cx).map_err(|error| self.at_line(error, line))? {
-                self.flush_batch(cx).await?;
+    fn rules(&self) -> RowRules<'_> {
+        RowRules::new(&self.writer, &self.checks, Driver::Batches)
+    }
+
+    /// Adds a full row: all columns in descriptor order, defaults filled in. It may be left empty.
+    pub async fn push(&mut self, line: Line, row: &mut Vec<Datum>, cx: &mut ExecContext<'_>) -> Result<()> {
+        (self.written, self.copies) = (self.written + 1, line.is_some());
+        let is_due = match &mut self.unplaced {
+            Some(unplaced) => {
+                unplaced.push(line, row);
+                unplaced.is_full_batch()
             }
+            None => self.add(line, row, cx).await?,
+        };
+        if is_due && let Err(error) = Box::pin(self.flush(cx)).await {
+            return Err(Box::pin(self.with_row(error, cx)).await);
         }
         Ok(())
     }
 
-    /// Adds a full row: all columns in descriptor order, defaults filled in. It may be left empty. `true`: [`BulkWriter::flush`] is due.
-    pub fn push(&mut self, line: Line, row: &mut Vec<Datum>, cx: &mut ExecContext<'_>) -> Result<bool> {
-        let Some((lines, rows, bytes)) = &mut self.unplaced else { return self.add(line, row, cx) };
-        *bytes += value::row_size(row);
-        lines.push(line);
-        rows.push(std::mem::take(row));
-        Ok(rows.len() >= thresholds::BULK_LOAD_ROWS.get() || *bytes >= BATCH_BYTES)
+    /// Checks and adds a row that has its region. `true`: a batch is full.
+    async fn add(&mut self, line: Line, row: &mut Vec<Datum>, cx: &mut ExecContext<'_>) -> Result<bool> {
+        self.rules().check(&mut Change::insert(row), cx).await?;
+        check_views(&self.writer.relation, &self.checks, row, cx).await?;
+        match self.method {
+            Method::Intents | Method::Files(_) => return self.encode(line, row, cx).await,
+            _ => self.waiting.push(line, row),
+        }
+        Ok(match self.method {
+            Method::Undecided { has_storage } => self.waiting.size() == LoadSize::Large || !has_storage && self.waiting.is_full_batch(),
+            _ => self.waiting.is_full_batch(),
+        })
     }
 
-    /// Gives the waiting rows the regions of their parents, and adds them. `true`: a batch is full.
+    /// Adds the entries of a checked row to the batch. `true`: it is full.
+    async fn encode(&mut self, line: Line, row: &mut [Datum], cx: &mut ExecContext<'_>) -> Result<bool> {
+        let (rules, changes) = (RowRules::new(&self.writer, &self.checks, Driver::Batches), &mut [Change::insert(row)]);
+        rules.compute(changes, Some(&mut self.arena), cx).await?;
+        rules.apply(&mut changes[0], &mut Sink::Load(&mut self.entries), cx)?;
+        self.lines.push(line);
+        Ok(match &mut self.method {
+            Method::Files(files) => files.push(line, &self.writer, &mut self.entries)? || self.lines.len() >= BULK_LOAD_ROWS.get(),
+            _ => self.entries.iter().any(|list| list.bytes >= LAID_BYTES),
+        })
+    }
+
+    /// Gives the rows that wait for it the regions of their parents, and adds them. `true`: a batch is full.
     async fn place(&mut self, cx: &mut ExecContext<'_>) -> Result<bool> {
-        let Some((lines, mut rows, _)) = self.unplaced.as_mut().map(std::mem::take) else { return Ok(true) };
+        let Some(Rows { lines, mut rows, .. }) = self.unplaced.as_mut().map(std::mem::take) else { return Ok(true) };
         fk::region_key::place_new(&self.writer.relation, &mut rows, cx).await?;
         let mut is_full = false;
         for (line, mut row) in lines.into_iter().zip(rows) {
-            is_full |= self.add(line, &mut row, cx).map_err(|error| self.at_line(error, line))?;
+            is_full |= self.add(line, &mut row, cx).await.map_err(|error| at_line(error, &self.writer.relation, line))?;
         }
         Ok(is_full)
     }
 
-    fn add(&mut self, line: Line, row: &mut Vec<Datum>, cx: &mut ExecContext<'_>) -> Result<bool> {
-        check_row(&self.writer.relation, &self.checks, row, cx)?;
-        match &mut self.held {
-            Some(held) => Ok(held.push(line, std::mem::take(row))),
-            None => self.add_checked(line, row, cx),
+    /// Writes a full batch of a load that goes on.
+    async fn flush(&mut self, cx: &mut ExecContext<'_>) -> Result<()> {
+        if !self.place(cx).await? || self.waits_for_files(cx).await? {
+            return Ok(());
         }
-    }
-
-    fn add_checked(&mut self, line: Line, row: &mut Vec<Datum>, cx: &mut ExecContext<'_>) -> Result<bool> {
-        fk::note_insert(&self.writer.relation, row, cx)?;
-        self.lines.push(line);
-        if let Some(sorted) = &mut self.sorted {
-            self.writer.pack(row, &self.checks, &mut self.packs, cx)?;
-            return Ok(sorted.push(line, &self.writer, &mut self.packs)? || self.lines.len() >= thresholds::BULK_LOAD_ROWS.get());
+        self.choose_method(cx).await?;
+        if matches!(self.method, Method::Buffer) && !self.waiting.is_full_batch() {
+            return Ok(());
         }
-        if self.laying {
-            self.writer.pack(row, &self.checks, &mut self.packs, cx)?;
-            return Ok(self.packs.iter().any(|pack| pack.size() >= LAID_BYTES));
+        self.write(cx).await?;
+        fk::check_parents_early(self.copies, cx).await?;
+        // Files cannot be read until the load is complete.
+        if matches!(self.method, Method::Files(_)) { Ok(()) } else { fk::regional::check_early(cx).await }
+    }
+
+    /// Whether the load may still be written as files, once it has more rows or the session has given its table new storage.
+    async fn waits_for_files(&mut self, cx: &mut ExecContext<'_>) -> Result<bool> {
+        let Method::Undecided { has_storage } = self.method else { return Ok(false) };
+        let (relation, is_large) = (&self.writer.relation, self.waiting.size() == LoadSize::Large);
+        let waits = match self.rules().load_method(&self.target, LoadSize::Large, cx) {
+            LoadMethod::Files => !is_large,
+            _ if is_large && (has_storage || may_get_storage(relation, cx).await?) => request_storage(relation, cx),
+            _ => !is_large && may_get_storage(relation, cx).await?,
+        };
+        self.method = Method::Undecided { has_storage: waits };
+        Ok(waits)
+    }
+
+    async fn choose_method(&mut self, cx: &mut ExecContext<'_>) -> Result<()> {
+        let size = match self.method {
+            Method::Undecided { .. } => self.waiting.size(),
+            Method::Buffer => LoadSize::Small,
+            Method::Intents | Method::Files(_) => return Ok(()),
+        };
+        // The session may have given the table new storage.
+        if let Some(present) = cx.catalog.relations.get(&self.writer.relation.id).filter(|_| size == LoadSize::Large)
+            && present.partition.is_none()
+            && storage_of(present)?.prefix != self.target.prefix
+        {
+            (self.writer, self.target) = (TableWriter::new(present)?, storage_of(present)?);
         }
-        self.bytes += value::row_size(row);
-        self.rows.push(std::mem::take(row));
-        Ok(self.rows.len() >= thresholds::BULK_LOAD_ROWS.get() || self.bytes >= BATCH_BYTES)
+        self.method = match self.rules().load_method(&self.target, size, cx) {
+            LoadMethod::Files => Method::Files(Box::new(SortedLoad::begin(&self.writer, &self.target, cx).await?)),
+            LoadMethod::Intents if self.waiting.is_full_batch() => Method::Intents,
+            _ => Method::Buffer,
+        };
+        Ok(())
     }
 
-    /// Writes what is buffered, of a load that goes on.
-    pub async fn flush(&mut self, cx: &mut ExecContext<'_>) -> Result<()> {
-        let Some(held) = &mut self.held else { return self.flush_batch(cx).await };
-        if held.must_wait(&self.writer.relation, cx).await? { Ok(()) } else { Box::pin(self.release_held(cx)).await }
-    }
-
-    async fn flush_batch(&mut self, cx: &mut ExecContext<'_>) -> Result<()> {
-        // Any step may wait for the portions that are on their way, and learn of a duplicate among them.
-        self.write_batch(cx).await.map_err(|error| match error.kv() {
-            Some(KvError::KeyExists { key }) => self.exists(key, cx),
-            _ => error,
-        })
-    }
-
-    async fn write_batch(&mut self, cx: &mut ExecContext<'_>) -> Result<()> {
-        if !self.place(cx).await? {
+    /// Writes the waiting rows and the present batch.
+    async fn write(&mut self, cx: &mut ExecContext<'_>) -> Result<()> {
+        let Rows { lines, mut rows, .. } = std::mem::take(&mut self.waiting);
+        if matches!(self.method, Method::Buffer) {
+            for (lines, rows) in lines.chunks(BULK_LOAD_ROWS.get()).zip(rows.chunks_mut(BULK_LOAD_ROWS.get())) {
+                self.write_to_buffer(lines, rows, cx).await?;
+            }
             return Ok(());
         }
         self.writer.prepare(cx).await?;
-        if !self.laying && self.sorted.is_none() && !self.writer.has_companions() && self.spans.iter().all(|span| cx.txn.can_lay(span)) {
-            self.laying = true;
-            for row in std::mem::take(&mut self.rows) {
-                self.writer.pack(&row, &self.checks, &mut self.packs, cx)?;
+        for (line, mut row) in lines.into_iter().zip(rows) {
+            if self.encode(line, &mut row, cx).await.map_err(|error| at_line(error, &self.writer.relation, line))? {
+                self.send(cx).await?;
             }
         }
-        // Rows of COPY have lines. The source of an INSERT is still being read, and must not see what was written.
-        let copies = self.lines.iter().any(Option::is_some);
-        self.write_out(cx).await?;
-        fk::check_early(copies, cx).await
+        self.send(cx).await
     }
 
-    async fn write_out(&mut self, cx: &mut ExecContext<'_>) -> Result<()> {
+    async fn write_to_buffer(&self, lines: &[Line], rows: &mut [Vec<Datum>], cx: &mut ExecContext<'_>) -> Result<()> {
         cx.cancel.go_on().await?;
-        self.bytes = 0;
-        let lines = std::mem::take(&mut self.lines);
-        self.written += lines.len() as u64;
-        if let Some(sorted) = &mut self.sorted {
-            count_written(self.writer.relation.id, TableAccess::Insert, lines.len(), cx);
-            return Box::pin(sorted.flush(&self.writer, cx)).await;
-        }
-        if self.laying { self.lay(lines, cx).await } else { self.write(lines, cx).await }
-    }
-
-    async fn write(&mut self, lines: Vec<Line>, cx: &mut ExecContext<'_>) -> Result<()> {
-        let rows = std::mem::take(&mut self.rows);
-        let mut entries = Vec::with_capacity(rows.len());
-        let mut keys = Vec::new();
-        for row in &rows {
-            let of_row = self.writer.entries(row, &self.checks, cx)?;
-            keys.extend(of_row.iter().filter(|e| e.unique && !(e.layout == 0 && self.writer.hidden_key)).map(|e| e.key.clone()));
-            entries.push(of_row);
-        }
-        let mut known = UniqueKeys::default();
-        self.writer.prepare(cx).await?;
-        self.writer.learn(keys, &mut known, cx).await?;
-        for ((line, row), entries) in lines.into_iter().zip(rows).zip(entries) {
-            self.writer.insert(&row, entries, &mut known, cx).map_err(|e| self.at_line(e, line))?;
+        let (rules, mut locked) = (self.rules(), LockedKeys::default());
+        let mut changes: Vec<Change<'_>> = rows.iter_mut().map(|row| Change::insert(row)).collect();
+        rules.compute(&mut changes, None, cx).await?;
+        rules.lock(&mut changes, &mut locked, cx).await?;
+        for (line, change) in lines.iter().zip(&mut changes) {
+            rules.apply(change, &mut Sink::Buffer(&mut locked.known), cx).map_err(|error| at_line(error, &self.writer.relation, *line))?;
         }
         Ok(())
     }
 
-    async fn lay(&mut self, lines: Vec<Line>, cx: &mut ExecContext<'_>) -> Result<()> {
-        count_written(self.writer.relation.id, TableAccess::Insert, lines.len(), cx);
-        let packs: Vec<Pack> = self.packs.iter_mut().map(PackWriter::finish).collect();
-        if let Some(primary) = packs.first() {
-            self.recent.push_back((lines, primary.clone()));
+    /// Sends the present batch, as files or as intents.
+    async fn send(&mut self, cx: &mut ExecContext<'_>) -> Result<()> {
+        cx.cancel.go_on().await?;
+        let lines = std::mem::take(&mut self.lines);
+        if let Method::Files(files) = &mut self.method {
+            return Box::pin(files.flush(&self.writer, cx)).await;
         }
-        if self.recent.len() > RECENT_BATCHES {
-            self.recent.pop_front();
-        }
-        for pack in packs {
-            let mut entries: Vec<(Bytes, Bytes)> = pack.entries().collect();
+        self.recent.truncate(RECENT_BATCHES - 1);
+        self.recent.push_front((lines, self.entries[0].entries.clone()));
+        for list in &mut self.entries {
+            let mut entries = std::mem::take(list).entries;
             if !entries.is_sorted_by(|a, b| a.0 < b.0) {
                 entries.sort_by(|a, b| a.0.cmp(&b.0));
                 if let Some(twice) = entries.windows(2).find(|pair| pair[0].0 == pair[1].0) {
-                    return Err(self.exists(&twice[0].0, cx));
+                    return Err(kv_error(KvError::KeyExists { key: twice[0].0.clone() }));
                 }
             }
             for portion in portions(entries) {
-                if let Err(error) = cx.cancel.run(cx.txn.lay(portion)).await? {
-                    return Err(self.failed(error, cx));
-                }
+                cx.cancel.run(cx.txn.lay(portion)).await?.map_err(kv_error)?;
             }
         }
         Ok(())
     }
 
-    fn failed(&self, error: KvError, cx: &mut ExecContext<'_>) -> SqlError {
-        match error {
-            KvError::KeyExists { key } => self.exists(&key, cx),
-            other => kv_error(other),
-        }
-    }
-
-    /// `23505`, about the last row that has this key.
-    fn exists(&self, key: &Bytes, cx: &mut ExecContext<'_>) -> SqlError {
+    /// Turns a duplicate key into `23505` about the last row that has it. Any step may wait for the portions that are on their way, and learn of one.
+    async fn with_row(&self, error: SqlError, cx: &mut ExecContext<'_>) -> SqlError {
+        let Some(KvError::KeyExists { key }) = error.kv() else { return error };
         let of_chunk = self.writer.relation.table().and_then(|table| large_values::parse_chunk_key(table, key));
-        let key = of_chunk.as_ref().map_or(key, |(row, ..)| row);
-        for (line, (primary, value)) in self.recent.iter().rev().flat_map(|(lines, pack)| lines.iter().zip(pack.entries()).rev()) {
-            // A key that needs a large value is not found then, and the session names it without the line.
-            let unknown = references(&value).unwrap_or_default().into_iter().map(|(column, _)| (column, ColumnValue::Null));
-            let Ok(value) = with_values(&value, unknown) else { continue };
-            let Ok(row) = self.writer.decode(&primary, &value) else { continue };
-            let entries = self.writer.entries(&row, &self.checks, cx).unwrap_or_default();
-            if let Some(entry) = entries.iter().find(|e| e.key == *key) {
-                return self.at_line(self.writer.violation(entry, &row, cx), *line);
+        let key = of_chunk.map_or(key.clone(), |(row, ..)| row);
+        for (lines, rows) in &self.recent {
+            for (line, (primary, value)) in lines.iter().zip(rows).rev() {
+                // A key that needs a large value is not found then, and the session names it without the line.
+                let unknown = references(value).unwrap_or_default().into_iter().map(|(column, _)| (column, ColumnValue::Null));
+                let Ok(row) = with_values(value, unknown).and_then(|value| self.writer.decode(primary, &value)) else { continue };
+                let entries = self.rules().entries_of(&row, cx).await.unwrap_or_default();
+                if let Some(entry) = entries.iter().find(|entry| entry.key == key) {
+                    return at_line(self.writer.violation(entry, &row, cx), &self.writer.relation, *line);
+                }
             }
         }
-        kv_error(KvError::KeyExists { key: key.clone() })
-    }
-
-    fn at_line(&self, error: SqlError, line: Line) -> SqlError {
-        at_line(error, &self.writer.relation, line)
+        kv_error(KvError::KeyExists { key })
     }
 
     /// Writes what is buffered, and waits for what is on its way. Answers the number of rows. Foreign keys are checked when the statement ends.
     pub async fn finish(mut self, cx: &mut ExecContext<'_>) -> Result<u64> {
-        Box::pin(self.release_held(cx)).await?;
+        match Box::pin(self.write_rest(cx)).await {
+            Ok(()) => Ok(self.written),
+            Err(error) => Err(Box::pin(self.with_row(error, cx)).await),
+        }
+    }
+
+    async fn write_rest(&mut self, cx: &mut ExecContext<'_>) -> Result<()> {
         self.place(cx).await?;
-        self.write_out(cx).await?;
-        if let Some(sorted) = &mut self.sorted {
-            Box::pin(sorted.finish(&self.writer, cx)).await?;
+        self.choose_method(cx).await?;
+        self.write(cx).await?;
+        if let Method::Files(files) = &mut self.method {
+            files.finish(&self.writer, cx).await?;
         }
-        if let Err(error) = cx.cancel.run(cx.txn.settle_laid()).await? {
-            return Err(self.failed(error, cx));
-        }
-        Ok(self.written)
+        cx.cancel.run(cx.txn.settle_laid()).await?.map_err(kv_error)
     }
 }
 

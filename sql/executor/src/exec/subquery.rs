@@ -84,6 +84,14 @@ pub async fn eval_suspending(expr: &Expr, row: &[Datum], cx: &mut ExecContext<'_
     SubqueryResults::default().eval(expr, row, cx).await
 }
 
+/// [`eval_suspending`] if nothing in the expression has to be awaited for this row.
+pub(crate) fn try_eval(expr: &Expr, row: &[Datum], cx: &mut ExecContext<'_>) -> Option<Result<Datum>> {
+    let mut ecx = cx.eval();
+    ecx.resumable = true;
+    let value = eval(expr, row, &mut ecx);
+    ecx.pending.is_none().then_some(value)
+}
+
 /// The subqueries that have run for one row. Expressions that are evaluated with it share them: the columns of
 /// `SET (a, b) = (SELECT …)` come from one run.
 #[derive(Default)]

@@ -109,10 +109,10 @@ pub(super) async fn current(cx: &mut ExecContext<'_>) -> Result<u64> {
     }
 }
 
-/// Appends the transaction's ID to the encoded row that begins at `start`. [`current`] must have been called.
-pub(super) fn append_xmin(bytes: &mut Vec<u8>, start: usize, cx: &ExecContext<'_>) -> Result<()> {
+/// Appends the transaction's ID to an encoded row. [`current`] must have been called.
+pub(super) fn append_xmin(bytes: &mut Vec<u8>, cx: &ExecContext<'_>) -> Result<()> {
     let id = assigned(cx.sequences, cx.txn).ok_or_else(|| SqlError::internal("a row is written before its transaction has an ID"))?;
-    let last_column = RowReader::new(&bytes[start..]).iter().map_while(Result::ok).last().map_or(0, |(column, _)| column);
+    let last_column = RowReader::new(bytes).iter().map_while(Result::ok).last().map_or(0, |(column, _)| column);
     // A row has the differences between column ids, and a new writer counts from 0.
     let mut writer = RowWriter::behind(std::mem::take(bytes));
     writer.push(XMIN_COLUMN - last_column, ColumnValue::Int(i64::from(id as u32)));

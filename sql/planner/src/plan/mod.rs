@@ -14,6 +14,7 @@
 //!   optimize/      rewrites (constant folding, filter pushdown, decorrelation, column pruning), index selection, join order and method
 //!   eval           the value of an expression over a row
 //!   size           how large expressions are, and how much of them rewrites may copy
+//!   update_lock    how strongly an update locks its row
 //!   walk           what expressions and plans contain
 //!   weight         which plans begin on a thread that others need
 //!   explain        the plan as PostgreSQL-like text
@@ -42,6 +43,7 @@ pub mod signature;
 mod size;
 pub mod system_column;
 pub mod trips;
+pub mod update_lock;
 pub mod walk;
 pub mod weight;
 

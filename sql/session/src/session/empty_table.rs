@@ -10,8 +10,9 @@ use meridian_txn::api::{Columns, KvError, LockMode, LockWait, Queueing, Scan, Tx
 
 use super::Session;
 use super::ddl_locks::DdlLocking;
+use crate::catalog::colocation::index_spans;
 use crate::catalog::descriptor::{Oid, RelationDescriptor, TableDescriptor};
-use crate::catalog::keys::{index_prefix, table_prefix};
+use crate::catalog::keys::table_prefix;
 use crate::catalog::objects::Kind;
 use crate::catalog::replication::markers;
 use crate::catalog::store::CatalogChanges;
@@ -50,7 +51,7 @@ impl Session {
             Err(KvError::LockNotAvailable { .. }) => return Ok(()),
             acquired => acquired?,
         };
-        if !cancel.run(self.is_unused(table, stored)).await?? {
+        if !cancel.run(self.is_unused(table, stored)).await?? || !cancel.run(self.prepare_confined_ranges(&mut changes)).await?? {
             self.transaction().locks.release_to(held_before);
             return Ok(());
         }
@@ -64,14 +65,23 @@ impl Session {
         if self.newer_catalog().is_some() { self.look_at_present().await } else { Ok(()) }
     }
 
+    /// Moves the ranges of the new storage to where its rows may be. `false`: they did not get there, so the load uses the old storage.
+    async fn prepare_confined_ranges(&mut self, changes: &mut CatalogChanges) -> Result<bool> {
+        let kv = self.db.kv.clone();
+        match changes.prepare_ranges(&kv, self.transaction().kv.as_mut()).await {
+            Err(error) if matches!(error.kv(), Some(KvError::Unavailable(_))) => Ok(false),
+            prepared => prepared.map(|()| true),
+        }
+    }
+
     /// Whether the locked table has the same definition at present, no committed row, and no range boundary that a user has asked for.
     async fn is_unused(&mut self, table: Oid, stored: &TableDescriptor) -> Result<bool> {
         let (newest, _) = self.newest_shared().await?;
         if self.transaction().view.shared().is_none_or(|shared| shared.differs(&newest, Kind::Relation, table)) {
             return Ok(false);
         }
-        let spans =
-            [Span::prefix(index_prefix(stored.storage_id, stored.primary.id)), border_rows(&Span::prefix(table_prefix(stored.storage_id)))];
+        let mut spans = index_spans(stored, &stored.primary);
+        spans.push(border_rows(&Span::prefix(table_prefix(stored.storage_id))));
         let first_row = |span| Scan {
             span,
             direction: Direction::Forward,
@@ -82,7 +92,7 @@ impl Session {
             lock: None,
         };
         let mut reader = self.db.kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() });
-        let pages = reader.scan_many(spans.map(first_row).into()).await?;
+        let pages = reader.scan_many(spans.into_iter().map(first_row).collect()).await?;
         Ok(pages.iter().all(|page| page.rows.is_empty() && page.resume.is_none()))
     }
 }

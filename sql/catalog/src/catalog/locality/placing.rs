@@ -178,10 +178,13 @@ fn is_colocated(relation: &RelationDescriptor) -> bool {
     relation.table().is_some_and(|table| table.primary.buckets.is_some())
 }
 
+/// The transaction does not depend on the answer, since it may load files into the span before it commits.
 async fn is_empty(span: Span, txn: &mut Txn) -> Result<bool> {
     let (direction, columns) = (Direction::Forward, Columns::Existence);
-    let page = txn.scan(Scan { span, direction, columns, limit_rows: 1, limit_bytes: 0, program: None, lock: None }).await?;
-    Ok(page.rows.is_empty())
+    txn.glance(true);
+    let page = txn.scan(Scan { span, direction, columns, limit_rows: 1, limit_bytes: 0, program: None, lock: None }).await;
+    txn.glance(false);
+    Ok(page?.rows.is_empty())
 }
 
 /// The prefix of rows that are left behind with what was wished for them: those of a table, and those of an index unless its wishes say where those of the next begin.

@@ -8,7 +8,6 @@ use crate::catalog::terms::ordinal_of;
 use crate::catalog::vector_index::{Codebook, Sample};
 use crate::error::{Result, SqlError};
 use crate::exec::context::ExecContext;
-use crate::exec::dml::index_calls::computes_with_calls;
 use crate::exec::scan::ScanOperator;
 use crate::exec::{Operator, cancel};
 use crate::plan::node::{Node, RowChecks};
@@ -31,12 +30,14 @@ pub async fn train_codebook(
     let columns = if is_computed { table.columns.iter().map(|column| column.id).collect() } else { vec![column.id] };
     let plan = rows_of(relation, columns)?;
     let Node::Scan(scan) = &plan.node else { return Err(SqlError::internal("no scan")) };
-    let (mut operator, ordinal, calls) = (ScanOperator::new(scan), ordinal_of(table, column.id)?, computes_with_calls(checks));
+    let (mut operator, ordinal, rules) = (ScanOperator::new(scan), ordinal_of(table, column.id)?, filling.rules(checks));
     let (mut sample, mut memory) = (Sample::new(table, index, dimensions), cx.memory.reservation());
     while let Some(batch) = operator.next(&plan, cx).await? {
         for row in batch.rows() {
             let value = match is_computed {
-                true => filling.indexed_row(row, checks, calls, cx).await?.map_or(Datum::Null, |row| row[ordinal].clone()),
+                true => Some(rules.indexed(row, cx).await?)
+                    .filter(|row| row.is_in(filling.at))
+                    .map_or(Datum::Null, |row| row.values[ordinal].clone()),
                 false => row[0].clone(),
             };
             // The sample has a limit of its own.

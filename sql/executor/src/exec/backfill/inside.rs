@@ -3,14 +3,15 @@
 use std::sync::Arc;
 
 use meridian_clock::thresholds::{INGEST_FILE_BYTES, INGEST_LOAD_BYTES};
-use meridian_storage::{Key, Span};
-use meridian_txn::api::Expect;
+use meridian_storage::Key;
+use meridian_txn::api::{Expect, LoadMethod, LoadSize, LoadTarget};
 
 use super::Filling;
 use super::entries::IndexEntries;
 use super::sorted::EntrySorter;
 use crate::catalog::descriptor::RelationDescriptor;
 use crate::catalog::keys::index_prefix;
+use crate::catalog::new_storage::load_target;
 use crate::error::Result;
 use crate::exec::context::{ExecContext, kv_error};
 use crate::plan::node::RowChecks;
@@ -22,10 +23,10 @@ const INTENT_BATCH_BYTES: usize = 1 << 20;
 pub async fn fill_inside(table: &Arc<RelationDescriptor>, index: u32, checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
     let filling = Filling::new(table, index)?;
     let mut entries = IndexEntries::read(&filling, checks, Key::new(), &mut |_| {}, cx).await?;
-    let prefix = Key::from(index_prefix(filling.table.storage_id, index));
-    let outcome = match cx.txn.can_ingest(&prefix) {
-        true => ingest(&mut entries, &prefix, cx).await,
-        false => write(&filling, &mut entries, cx).await,
+    let target = target_of(&filling);
+    let outcome = match cx.txn.load_method(&target, LoadSize::Large) {
+        LoadMethod::Files => ingest(&mut entries, &target, cx).await,
+        _ => write(&target, &mut entries, cx).await,
     };
     entries.release().await;
     outcome
@@ -37,13 +38,18 @@ pub async fn fill_if_small(table: &Arc<RelationDescriptor>, index: u32, checks: 
     let mut sorter = EntrySorter::new(filling.layout().common_prefix().len(), cx);
     let is_small = filling.entries(checks, (&mut sorter, &mut |_, bytes| bytes < INGEST_LOAD_BYTES.get()), cx).await?;
     if is_small {
-        write(&filling, &mut IndexEntries::of_sorter(&filling, checks, sorter)?, cx).await?;
+        write(&target_of(&filling), &mut IndexEntries::of_sorter(&filling, checks, sorter)?, cx).await?;
     }
     Ok(is_small)
 }
 
-async fn ingest(entries: &mut IndexEntries<'_>, prefix: &Key, cx: &mut ExecContext<'_>) -> Result<()> {
-    cx.cancel.run(cx.txn.begin_ingest(prefix)).await?.map_err(kv_error)?;
+fn target_of(filling: &Filling<'_>) -> LoadTarget {
+    load_target(index_prefix(filling.table.storage_id, filling.index.id), filling.index.buckets)
+}
+
+async fn ingest(entries: &mut IndexEntries<'_>, target: &LoadTarget, cx: &mut ExecContext<'_>) -> Result<()> {
+    let prefix = &target.prefix;
+    cx.cancel.run(cx.txn.begin_ingest(target)).await?.map_err(kv_error)?;
     loop {
         cx.cancel.go_on().await?;
         let batch = entries.portion(INGEST_FILE_BYTES.get(), cx).await?;
@@ -54,12 +60,11 @@ async fn ingest(entries: &mut IndexEntries<'_>, prefix: &Key, cx: &mut ExecConte
     }
 }
 
-async fn write(filling: &Filling<'_>, entries: &mut IndexEntries<'_>, cx: &mut ExecContext<'_>) -> Result<()> {
-    let span = Span::prefix(filling.layout().common_prefix().to_vec());
+async fn write(target: &LoadTarget, entries: &mut IndexEntries<'_>, cx: &mut ExecContext<'_>) -> Result<()> {
     let mut portion = entries.portion(INTENT_BATCH_BYTES, cx).await?;
     let mut next = entries.portion(INTENT_BATCH_BYTES, cx).await?;
     // Few entries are written with the rest of the transaction.
-    let lays = !next.is_empty() && cx.txn.can_lay(&span);
+    let lays = !next.is_empty() && cx.txn.load_method(target, LoadSize::Small) == LoadMethod::Intents;
     while !portion.is_empty() {
         cx.cancel.go_on().await?;
         if lays {

@@ -18,7 +18,6 @@ mod inside;
 mod online;
 pub mod sorted;
 
-use std::borrow::Cow;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -32,9 +31,8 @@ pub use self::online::{FillState, fill, resume_fill};
 use self::sorted::EntrySorter;
 use super::context::{ExecContext, table_of};
 use super::dml::describe::key_text;
-use super::dml::index_calls::computes_with_calls;
+use super::dml::effects::{Driver, RowRules};
 use super::dml::writer::{Entry, TableWriter, UniqueKeys};
-use super::eval::eval_bool;
 use super::scan::ScanOperator;
 use super::scan::layout::{EntryReader, IndexLayout, index_of};
 use super::{Operator, cancel, fk};
@@ -59,6 +57,8 @@ struct Filling<'t> {
     writer: TableWriter,
     /// Its place among the layouts.
     at: usize,
+    /// By layout, whether it is this index.
+    is_filled: Vec<bool>,
     /// From entries to the primary key.
     row: EntryReader,
 }
@@ -70,7 +70,8 @@ impl<'t> Filling<'t> {
         let at = writer.layouts.iter().position(|l| l.id == index.id).ok_or_else(|| SqlError::internal("the new index is gone"))?;
         let primary: Vec<u32> = table.primary.keys.iter().map(|k| k.column).collect();
         let row = writer.layouts[at].reader(table, &primary)?;
-        Ok(Filling { table, index, writer, at, row })
+        let is_filled = (0..writer.layouts.len()).map(|other| other == at).collect();
+        Ok(Filling { table, index, writer, at, is_filled, row })
     }
 
     fn layout(&self) -> &IndexLayout {
@@ -81,23 +82,8 @@ impl<'t> Filling<'t> {
         checks.predicates.iter().find(|(id, _)| *id == self.index.id).map(|(_, predicate)| predicate)
     }
 
-    /// The row with its expressions computed; `None` if the index leaves it out. `calls`: the table's expressions call functions of users.
-    async fn indexed_row<'r>(
-        &self,
-        row: &'r [Datum],
-        checks: &RowChecks,
-        calls: bool,
-        cx: &mut ExecContext<'_>,
-    ) -> Result<Option<Cow<'r, [Datum]>>> {
-        if calls {
-            return self.writer.indexed_row(self.at, row, checks, Some(self.writer.relation.owner), cx).await;
-        }
-        if let Some(predicate) = self.predicate(checks)
-            && !eval_bool(predicate, row, &mut cx.eval())?
-        {
-            return Ok(None);
-        }
-        self.writer.with_expressions(row, checks, cx).map(Some)
+    fn rules<'a>(&'a self, checks: &'a RowChecks) -> RowRules<'a> {
+        RowRules { indexes: Some(&self.is_filled), ..RowRules::new(&self.writer, checks, Driver::IndexBuild) }
     }
 
     /// Gives `sorter` the entries of all rows. `checks`: the table's bound expressions, the predicate of a partial index and expressions in keys among them.
@@ -112,7 +98,7 @@ impl<'t> Filling<'t> {
         let predicate = self.predicate(checks);
         let computed = self.table.columns.iter().any(|c| c.index_expression && layout.holds(c.id));
         // Expressions may be of any columns.
-        let (all, calls) = (computed || predicate.is_some(), computes_with_calls(checks));
+        let (all, rules) = (computed || predicate.is_some(), self.rules(checks));
         let wanted: Vec<usize> = (0..self.table.columns.len()).filter(|at| all || layout.holds(self.table.columns[*at].id)).collect();
         let columns = wanted.iter().map(|at| self.table.columns[*at].id).collect();
         let plan = rows_of(&self.writer.relation, columns)?;
@@ -125,8 +111,11 @@ impl<'t> Filling<'t> {
             }
             for read in batch.rows() {
                 wanted.iter().zip(read).for_each(|(at, datum)| row[*at] = datum.clone());
-                let row = if all { self.indexed_row(&row, checks, calls, cx).await? } else { Some(Cow::Borrowed(&row[..])) };
-                let Some(row) = row else { continue };
+                let indexed = rules.indexed(&row, cx).await?;
+                if !indexed.is_in(self.at) {
+                    continue;
+                }
+                let row = indexed.values;
                 if layout.unique {
                     layout.keys.iter().try_for_each(|key| unique_values::check_key(&row[key.ordinal]))?;
                 }
@@ -276,13 +265,14 @@ async fn entries_of_answers(
 }
 
 async fn entries_of(filling: &Filling<'_>, rows: &[Vec<Datum>], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<IndexedRows> {
-    let (mut entries, calls) = (Vec::with_capacity(rows.len()), computes_with_calls(checks));
+    let (mut entries, rules) = (Vec::with_capacity(rows.len()), filling.rules(checks));
     let unique_columns: Vec<u32> = filling.index.keys.iter().filter(|_| filling.layout().unique).map(|k| k.column).collect();
     for row in rows {
-        let Some(row) = filling.indexed_row(row, checks, calls, cx).await? else { continue };
-        let mut of_row = Vec::with_capacity(1);
-        filling.writer.put_entries(filling.at, &row, true, &mut of_row)?;
-        let values = fk::values_of(filling.table, &unique_columns, &row);
+        let row = rules.indexed(row, cx).await?;
+        if !row.is_in(filling.at) {
+            continue;
+        }
+        let (values, of_row) = (fk::values_of(filling.table, &unique_columns, &row.values), rules.effects(None, Some(&row), None)?.after);
         values.iter().try_for_each(unique_values::check_key)?;
         entries.push((values, of_row));
         // Terms of long texts take their time.

@@ -19,42 +19,13 @@ use crate::types::Datum;
 /// Bytes of a value shown in a DETAIL, as PostgreSQL cuts them.
 const FIELD_BYTES_MAX: usize = 64;
 
-/// [`check_constraints`], and the check options of views whose conditions have no subqueries.
-pub(crate) fn check_row(relation: &RelationDescriptor, checks: &RowChecks, row: &mut [Datum], cx: &mut ExecContext<'_>) -> Result<()> {
-    check_constraints(relation, checks, row, cx)?;
-    for (view, expr) in view_checks(checks).filter(|(_, expr)| !suspends(expr)) {
-        if !matches!(eval(expr, row, &mut cx.eval())?, Datum::Bool(true)) {
-            return Err(is_outside(view, relation, row, cx));
-        }
-    }
-    Ok(())
-}
-
-/// Computes generated columns of `row` and checks NOT NULL and CHECK constraints. For tables without a check that [`calls_functions`].
-pub(crate) fn check_constraints(
+/// Computes generated columns of `row` and checks NOT NULL and CHECK constraints. If they [`calls_functions`], the statement must write row by row.
+pub(super) async fn check_constraints(
     relation: &RelationDescriptor,
     checks: &RowChecks,
     row: &mut [Datum],
     cx: &mut ExecContext<'_>,
 ) -> Result<()> {
-    complete(relation, checks, row, cx)?;
-    for (name, expr) in due_checks(relation, checks, cx) {
-        let value = eval(expr, row, &mut cx.eval())?;
-        must_hold(name, &value, relation, row, cx)?;
-    }
-    if relation.partitioned.is_some() { must_be_within(relation, row, cx) } else { Ok(()) }
-}
-
-/// [`check_constraints`] for any table. Only a statement that writes row by row may call it.
-pub(in crate::exec) async fn check_with_calls(
-    relation: &RelationDescriptor,
-    checks: &RowChecks,
-    row: &mut [Datum],
-    cx: &mut ExecContext<'_>,
-) -> Result<()> {
-    if !calls_functions(checks) {
-        return check_constraints(relation, checks, row, cx);
-    }
     for (ordinal, expr) in &checks.generated {
         let is_generated = table_of(relation)?.columns.get(*ordinal).is_some_and(|column| column.generated.is_some());
         let value = value_as(index_role(relation, cx).filter(|_| is_generated), expr, row, cx).await?;
@@ -62,7 +33,7 @@ pub(in crate::exec) async fn check_with_calls(
     }
     must_be_complete(relation, row, cx)?;
     for (name, expr) in due_checks(relation, checks, cx) {
-        let value = eval_suspending(expr, row, cx).await?;
+        let value = value_as(None, expr, row, cx).await?;
         must_hold(name, &value, relation, row, cx)?;
     }
     if relation.partitioned.is_some() { must_be_within(relation, row, cx) } else { Ok(()) }
@@ -88,15 +59,6 @@ fn due_checks<'c>(
     let exempt: Vec<bool> =
         if has_exempt { relation.enforced_checks().iter().map(|(_, check)| !check.validated).collect() } else { Vec::new() };
     table_checks(checks).enumerate().filter(move |(at, _)| exempt.get(*at) != Some(&true)).map(|(_, check)| check)
-}
-
-/// Computes generated columns, and checks the partition and NOT NULL.
-fn complete(relation: &RelationDescriptor, checks: &RowChecks, row: &mut [Datum], cx: &mut ExecContext<'_>) -> Result<()> {
-    for (ordinal, expr) in &checks.generated {
-        let value = eval(expr, row, &mut cx.eval())?;
-        row[*ordinal] = value;
-    }
-    must_be_complete(relation, row, cx)
 }
 
 /// Checks the partition and NOT NULL of a row whose generated columns are computed.
@@ -165,7 +127,7 @@ pub(crate) fn ask_queries(checks: &RowChecks) -> bool {
 pub(crate) async fn check_views(relation: &RelationDescriptor, checks: &RowChecks, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
     for (name, expr) in &checks.checks {
         let Some(view) = view_of_check(name) else { continue };
-        if !matches!(eval_suspending(expr, row, cx).await?, Datum::Bool(true)) {
+        if !matches!(value_as(None, expr, row, cx).await?, Datum::Bool(true)) {
             return Err(is_outside(view, relation, row, cx));
         }
     }

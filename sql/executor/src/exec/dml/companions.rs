@@ -14,6 +14,7 @@ use meridian_txn::api::{Columns, Get, Got, LockStrength, LockWait, Locking};
 use serde::{Deserialize, Serialize};
 
 use super::key_owners::owner_of;
+use super::pipeline::refresh;
 use super::writer::{ByKey, Entry, TableWriter, UniqueKeys};
 use crate::catalog::colocation::ordinary_key;
 use crate::catalog::companion::companion_key;
@@ -109,7 +110,7 @@ impl TableWriter {
     }
 
     /// Replaces the computed entries of locked rows by those that they have. `ahead`: companions as they were when they were locked.
-    pub(in crate::exec) async fn use_stored_entries(
+    pub(super) async fn use_stored_entries(
         &self,
         mut rows: Vec<&mut Vec<Entry>>,
         ahead: &UniqueKeys,
@@ -122,11 +123,7 @@ impl TableWriter {
         for entries in &rows {
             keys.extend(self.companion_keys(primary_key(entries)?)?);
         }
-        for key in &keys {
-            if let Some(then) = ahead.get(key) {
-                known.insert(key.clone(), cx.own_write(key).await?.unwrap_or_else(|| then.clone()));
-            }
-        }
+        refresh(&keys, ahead, &mut known, cx).await?;
         lock_values(keys, &mut known, cx).await?;
         let mut unverified = Vec::new();
         for (number, entries) in rows.iter_mut().enumerate() {
@@ -149,7 +146,7 @@ impl TableWriter {
 
     /// Whether the key of `entry`, with the value `stored`, belongs to the row that has the entries `old`, whose companion is not built yet.
     pub(super) fn is_unlisted_entry_of(&self, old: &[Entry], entry: &Entry, stored: &[u8]) -> Result<bool> {
-        Ok(self.companions.contains(&entry.layout) && owner_of(self, &entry.key, stored)? == *primary_key(old)?)
+        Ok(!old.is_empty() && self.companions.contains(&entry.layout) && owner_of(self, &entry.key, stored)? == *primary_key(old)?)
     }
 
     /// Replaces a row's entries in the layout `at` by those of its companion. Returns the computed ones that the row may have besides.

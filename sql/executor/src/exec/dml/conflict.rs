@@ -5,10 +5,12 @@ use meridian_storage::row::has_references;
 use meridian_txn::api::LockStrength;
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::checks::check_constraints;
+use super::effects::{Change, Effects, RowRules};
 use super::key_locks::{KeyLocks, StoredRows};
 use super::merge::fill;
-use super::writer::{Entry, TableWriter, UniqueKeys};
+use super::pipeline::LockedKeys;
+use super::sink::Sink;
+use super::writer::{Entry, UniqueKeys};
 use crate::catalog::descriptor::IndexDescriptor;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::context::{ExecContext, table_of};
@@ -17,11 +19,13 @@ use crate::exec::fk::regional_conflicts::{Found, Search, find_beside_parents, pr
 use crate::exec::large_values::PAGE_BYTES;
 use crate::exec::{fk, subquery};
 use crate::plan::node::{ConflictUpdate, Insert, OnConflict};
+use crate::plan::update_lock::{UpdatedBy, lock_strength};
 use crate::types::Datum;
 
 /// An INSERT with ON CONFLICT.
+#[derive(Clone, Copy)]
 pub(super) struct Upsert<'a> {
-    pub writer: &'a TableWriter,
+    pub rules: RowRules<'a>,
     pub insert: &'a Insert,
     pub conflict: &'a OnConflict,
 }
@@ -30,7 +34,7 @@ pub(super) struct Upsert<'a> {
 pub(super) struct Locked {
     /// The index entries of each row, or only of the first ones if the rows in their way are wide.
     pub entries: Vec<Vec<Entry>>,
-    pub known: UniqueKeys,
+    pub keys: LockedKeys,
     /// The rows that had keys of the arbiters, by those keys.
     pub existing: FxHashMap<Bytes, Vec<Datum>>,
 }
@@ -68,7 +72,7 @@ pub(super) fn affected_twice() -> SqlError {
 impl<'a> Upsert<'a> {
     fn is_arbiter(&self, entry: &Entry) -> bool {
         let arbiters = &self.conflict.arbiters;
-        entry.unique && (arbiters.is_empty() || arbiters.contains(&self.writer.layouts[entry.layout].id))
+        entry.unique && (arbiters.is_empty() || arbiters.contains(&self.rules.writer.layouts[entry.layout].id))
     }
 
     /// Whether a row is in the way is known at once only by constraints that cannot be put off.
@@ -110,7 +114,7 @@ impl<'a> Upsert<'a> {
             propose_duplicates_together(table, arbiters, checks, rows, &mut found, cx)?;
             let locked = self.lock_keys(rows, &mut found.locks, cx).await?;
             // Unless the statement has removed it itself, such a row may be in another region now.
-            let has_left = |entry: &Bytes| locked.known.get(entry) == Some(&None) && cx.txn.own_write(entry).is_none();
+            let has_left = |entry: &Bytes| locked.keys.known.get(entry) == Some(&None) && cx.txn.own_write(entry).is_none();
             if !found.entries.iter().any(has_left) {
                 return Ok(locked);
             }
@@ -124,23 +128,21 @@ impl<'a> Upsert<'a> {
 
     /// Gives the rows without a conflict the regions of their parents. The parents of the others stay unlocked.
     async fn place_new_rows(&self, rows: &mut [Vec<Datum>], found: &Found, cx: &mut ExecContext<'_>) -> Result<()> {
-        let (table, checks) = (&self.insert.table, &self.insert.checks);
         let new = rows.iter_mut().enumerate().filter(|(at, _)| !found.rows.contains(at));
-        fk::region_key::place(table, new.map(|(_, row)| (None, &mut row[..])).collect(), cx).await?;
-        let mut new = rows.iter_mut().enumerate().filter(|(at, _)| !found.rows.contains(at));
-        new.try_for_each(|(_, row)| check_constraints(table, checks, row, cx))
+        let mut changes: Vec<Change<'_>> = new.map(|(_, row)| Change::insert(row)).collect();
+        self.rules.complete(&mut changes, cx).await
     }
 
     /// Reads the keys of all rows in one round, and the rows behind conflicting secondary entries in another.
     ///
     /// `releasable`: locks that the statement gives up before it waits for a row. Those that it takes here in a table with regions are added.
     async fn lock_keys(&self, rows: &[Vec<Datum>], releasable: &mut Vec<Bytes>, cx: &mut ExecContext<'_>) -> Result<Locked> {
-        let Upsert { writer, insert, conflict } = *self;
+        let Upsert { rules: RowRules { writer, .. }, insert, conflict } = *self;
         let mut known = UniqueKeys::default();
         let mut entries = Vec::with_capacity(rows.len());
         let mut keys = Vec::new();
         for row in rows {
-            let of_row = writer.entries_with_calls(row, &insert.checks, cx).await?;
+            let of_row = self.rules.entries_of(row, cx).await?;
             keys.extend(of_row.iter().filter(|e| writer.is_checked(e)).map(|e| e.key.clone()));
             entries.push(of_row);
         }
@@ -159,7 +161,7 @@ impl<'a> Upsert<'a> {
             keys = to_insert.filter(|e| writer.is_checked(e)).map(|e| e.key.clone()).collect();
         }
         let (strength, arbiters) = match &conflict.update {
-            Some(update) => (self.lock_strength(update)?, &conflict.arbiters[..]),
+            Some(update) => (lock_strength(&insert.table, &update.assignments, UpdatedBy::Conflict), &conflict.arbiters[..]),
             None => (LockStrength::NoKeyUpdate, &[][..]),
         };
         let new: Vec<Bytes> = keys.iter().filter(|key| insert.table.by_row().is_some() && is_untouched(key, cx)).cloned().collect();
@@ -176,7 +178,7 @@ impl<'a> Upsert<'a> {
         let mut rows = self.first_page(&mut entries, stored, cx)?;
         cx.load_rows(&mut rows, &writer.reader, true).await?;
         let existing = rows.into_iter().map(|(asked, key, row)| Ok((asked, writer.decode(&key, &row)?))).collect::<Result<_>>()?;
-        Ok(Locked { entries, known, existing })
+        Ok(Locked { entries, keys: LockedKeys { known, ahead: UniqueKeys::default() }, existing })
     }
 
     /// Releases those of the new `locks` that only skipped rows have asked for.
@@ -218,7 +220,7 @@ impl<'a> Upsert<'a> {
         let mut spare: Vec<Bytes> = keys.iter().filter(|key| is_untouched(key, cx)).cloned().collect();
         let Some(stored) = locks.try_take(keys.clone(), known, cx).await? else {
             let stored = locks.take_or_release(needed(known, false), releasable, known, cx).await?;
-            self.writer.learn(needed(known, true), known, cx).await?;
+            self.rules.writer.learn(needed(known, true), known, cx).await?;
             return Ok(stored);
         };
         let kept: FxHashSet<Bytes> = needed(known, true).into_iter().chain(stored.values().map(|(row, _)| row.clone())).collect();
@@ -240,7 +242,7 @@ impl<'a> Upsert<'a> {
         while count < entries.len() && bytes < PAGE_BYTES {
             for (asked, (key, row)) in entries[count].iter().filter_map(|entry| stored.remove_entry(&entry.key)) {
                 if has_references(&row) {
-                    bytes += cx.bytes_to_load(&key, &row, &self.writer.reader.dependency())?;
+                    bytes += cx.bytes_to_load(&key, &row, &self.rules.writer.reader.dependency())?;
                 }
                 rows.push((asked, key, row));
             }
@@ -250,20 +252,10 @@ impl<'a> Upsert<'a> {
         Ok(rows)
     }
 
-    /// How strongly `DO UPDATE` locks a row: unless it sets a column of a unique key, other transactions may go on referring to the row.
-    fn lock_strength(&self, update: &ConflictUpdate) -> Result<LockStrength> {
-        let (table, divided) = (table_of(&self.writer.relation)?, self.writer.relation.divided());
-        let is_key = |id: u32| {
-            let mut unique = self.writer.layouts.iter().filter(|layout| layout.unique);
-            unique.any(|layout| layout.keys.iter().any(|key| key.column == id)) || divided.as_ref().is_some_and(|by| by.rests_on(table, id))
-        };
-        Ok(if update.assignments.iter().any(|(id, _)| is_key(*id)) { LockStrength::Update } else { LockStrength::NoKeyUpdate })
-    }
-
     /// What is in the way of `row`, which has these entries.
     pub async fn met(&self, row: &[Datum], entries: &[Entry], locked: &mut Locked, cx: &mut ExecContext<'_>) -> Result<Met<'a>> {
-        let Upsert { writer, insert, conflict } = *self;
-        let taken = entries.iter().find(|e| self.is_arbiter(e) && matches!(locked.known.get(&e.key), Some(Some(_))));
+        let Upsert { rules: RowRules { writer, .. }, insert, conflict } = *self;
+        let taken = entries.iter().find(|e| self.is_arbiter(e) && matches!(locked.keys.known.get(&e.key), Some(Some(_))));
         match (taken, &conflict.update) {
             (None, update) => {
                 if update.is_none()
@@ -273,8 +265,8 @@ impl<'a> Upsert<'a> {
                     return Ok(Met::Skip);
                 }
                 // An earlier row of the statement may have moved the row that was in the way.
-                let unlocked = entries.iter().filter(|entry| writer.is_checked(entry) && !locked.known.contains_key(&entry.key));
-                writer.learn(unlocked.map(|entry| entry.key.clone()).collect(), &mut locked.known, cx).await?;
+                let unlocked = entries.iter().filter(|entry| writer.is_checked(entry) && !locked.keys.known.contains_key(&entry.key));
+                writer.learn(unlocked.map(|entry| entry.key.clone()).collect(), &mut locked.keys.known, cx).await?;
                 Ok(Met::Nothing)
             }
             (Some(_), None) => Ok(Met::Skip),
@@ -284,6 +276,13 @@ impl<'a> Upsert<'a> {
                 _ => Err(affected_twice()),
             },
         }
+    }
+
+    /// Inserts a row with these entries, which has met nothing.
+    pub async fn insert(&self, row: &mut [Datum], entries: Vec<Entry>, locked: &mut Locked, cx: &mut ExecContext<'_>) -> Result<()> {
+        self.rules.writer.prepare(cx).await?;
+        let mut change = Change { effects: Effects { before: Vec::new(), after: entries }, ..Change::insert(row) };
+        self.rules.apply(&mut change, &mut Sink::Buffer(&mut locked.keys.known), cx)
     }
 
     /// The new version of the row in the way, unless the condition of `DO UPDATE` leaves it alone.
@@ -301,7 +300,7 @@ impl<'a> Upsert<'a> {
             return Ok(None);
         }
         // A subquery in the assignments may run a writing CTE, which must leave this row alone.
-        cx.state.written.record(self.writer, old)?;
+        cx.state.written.record(self.rules.writer, old)?;
         let mut new = old.to_vec();
         fill(table_of(&self.insert.table)?, &update.assignments, &both, &mut new, cx).await?;
         Ok(Some(new))

@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use smallvec::SmallVec;
 
 use super::changed_keys::ChangedKeys;
+use super::effects::{Change, Driver, RowRules};
 use super::row_by_row::RowByRow;
 use super::update::{may_repeat, not_yet_written};
 use super::writer::TableWriter;
@@ -16,7 +17,7 @@ use crate::exec::context::{ExecContext, table_of};
 use crate::exec::large_values::Unused;
 use crate::exec::relational::basic::mismatch;
 use crate::exec::scan::ScanOperator;
-use crate::exec::{Operator, fk, subquery, walk};
+use crate::exec::{Operator, subquery, walk};
 use crate::plan::expr::Expr;
 use crate::plan::node::{Delete, Node, Plan, RowChecks};
 use crate::types::Datum;
@@ -57,13 +58,10 @@ pub(in crate::exec) async fn delete_rows(
     sources: &[&[Datum]],
     cx: &mut ExecContext<'_>,
 ) -> Result<()> {
-    let (table, checks) = (table_of(&delete.table)?, index_expressions(&delete.table, cx)?);
-    let rows: SmallVec<[&[Datum]; 1]> = sources.iter().map(|row| &row[..table.columns.len()]).collect();
-    writer.delete_rows(&rows, &checks, cx).await?;
-    if !table.referenced_by.is_empty() || cx.functions.key_changes().is_some_and(|log| log.is_watched(delete.table.id)) {
-        rows.iter().try_for_each(|row| fk::note_delete(&delete.table, row, cx))?;
-    }
-    cx.state.affected += rows.len() as u64;
+    let checks = index_expressions(&delete.table, cx)?;
+    let mut changes: SmallVec<[Change<'_>; 1]> = sources.iter().map(|row| Change::delete(&row[..writer.reader.width])).collect();
+    RowRules::new(writer, &checks, Driver::Batches).write(&mut changes, cx).await?;
+    cx.state.affected += sources.len() as u64;
     Ok(())
 }
 
@@ -87,8 +85,6 @@ impl Operator for DeleteOperator {
         if let Some(keep) = not_yet_written(writer, width, &batch, cx)? {
             batch.retain(&keep);
         }
-        batch.rows().try_for_each(|row| cx.state.written.record(writer, &row[..width]))?;
-        cx.state.written.spill_if_due(&cx.spill)?;
         delete_rows(delete, writer, &batch.rows().collect::<Vec<_>>(), cx).await?;
         match &delete.returning {
             None => Ok(Some(RowBatch::new(0))),

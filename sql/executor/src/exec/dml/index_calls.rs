@@ -1,16 +1,16 @@
-//! Index keys and predicates that call functions of users.
-//!
-//! The session runs such a function, so its value is awaited. Tables without one keep the synchronous methods of [`TableWriter`].
+//! Evaluates the expressions and predicates of indexes. They may call functions of users, which the session runs, so their values are awaited.
 
 use std::borrow::Cow;
 
-use super::writer::{Entry, TableWriter};
+use smallvec::SmallVec;
+
+use super::effects::{Driver, RowRules};
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
 use crate::catalog::routine::pinned_in;
-use crate::error::Result;
-use crate::exec::context::{ExecContext, table_of};
+use crate::error::{Result, SqlError};
+use crate::exec::context::ExecContext;
 use crate::exec::eval::eval_bool;
-use crate::exec::subquery::eval_suspending;
+use crate::exec::subquery::{eval_suspending, try_eval};
 use crate::exec::walk::suspends;
 use crate::plan::expr::Expr;
 use crate::plan::node::RowChecks;
@@ -30,6 +30,9 @@ pub(super) fn indexes_name_routines(relation: &RelationDescriptor) -> bool {
 
 /// The value of an expression whose functions run as `role`, if there is one. Builds and verification act as the table's owner.
 pub(crate) async fn value_as(role: Option<Oid>, expr: &Expr, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<Datum> {
+    if let Some(value) = try_eval(expr, row, cx) {
+        return value;
+    }
     let outside = cx.state.routine_role;
     cx.state.routine_role = role.or(outside);
     let value = Box::pin(eval_suspending(expr, row, cx)).await;
@@ -50,45 +53,43 @@ pub(crate) async fn satisfies(role: Option<Oid>, predicate: &Expr, row: &[Datum]
     Ok(matches!(value_as(role, predicate, row, cx).await?, Datum::Bool(true)))
 }
 
-impl TableWriter {
-    /// The row with the expressions of the layout `at` computed; `None` if that index leaves the row out. `role`: see [`value_as`].
-    pub(crate) async fn indexed_row<'r>(
-        &self,
-        at: usize,
-        row: &'r [Datum],
-        checks: &RowChecks,
-        role: Option<Oid>,
-        cx: &mut ExecContext<'_>,
-    ) -> Result<Option<Cow<'r, [Datum]>>> {
-        let (layout, columns) = (&self.layouts[at], &table_of(&self.relation)?.columns);
-        if let Some((_, predicate)) = checks.predicates.iter().find(|(id, _)| *id == layout.id)
-            && !satisfies(role, predicate, row, cx).await?
-        {
-            return Ok(None);
-        }
-        let mut row = Cow::Borrowed(row);
-        for (ordinal, expr) in &checks.generated {
-            let column = &columns[*ordinal];
-            if column.index_expression && layout.holds(column.id) && row[*ordinal].is_null() {
-                let value = value_as(role, expr, &row, cx).await?;
-                row.to_mut()[*ordinal] = value;
-            }
-        }
-        Ok(Some(row))
-    }
+/// A version of a row with the results of its indexes' expressions and predicates.
+pub(crate) struct IndexedRow<'r> {
+    /// All columns, with those that stand for expressions.
+    pub values: Cow<'r, [Datum]>,
+    /// The places among the layouts of the partial indexes that leave the row out.
+    omitted: SmallVec<[usize; 2]>,
+}
 
-    /// [`TableWriter::entries`] for any table.
-    pub(crate) async fn entries_with_calls(&self, row: &[Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<Vec<Entry>> {
-        if !computes_with_calls(checks) {
-            return self.entries(row, checks, cx);
-        }
-        let (mut entries, role) = (Vec::with_capacity(self.layouts.len()), index_role(&self.relation, cx));
-        for at in 0..self.layouts.len() {
-            if let Some(row) = Box::pin(self.indexed_row(at, row, checks, role, cx)).await? {
-                self.put_entries(at, &row, true, &mut entries)?;
+impl IndexedRow<'_> {
+    /// Whether the row has entries in the layout `at`.
+    pub fn is_in(&self, at: usize) -> bool {
+        !self.omitted.contains(&at)
+    }
+}
+
+impl RowRules<'_> {
+    /// Evaluates what the indexes of these rules need of `row`. A row that was read has no values of expressions yet.
+    pub async fn indexed<'r>(&self, row: &'r [Datum], cx: &mut ExecContext<'_>) -> Result<IndexedRow<'r>> {
+        let (writer, checks) = (self.writer, self.checks);
+        let role = if self.driver == Driver::IndexBuild { Some(writer.relation.owner) } else { index_role(&writer.relation, cx) };
+        let mut indexed = IndexedRow { values: Cow::Borrowed(row), omitted: SmallVec::new() };
+        for (index, predicate) in &checks.predicates {
+            if let Some(at) = writer.layouts.iter().position(|layout| layout.id == *index)
+                && self.covers(at)
+                && !satisfies(role, predicate, row, cx).await?
+            {
+                indexed.omitted.push(at);
             }
         }
-        self.add_companions(&mut entries)?;
-        Ok(entries)
+        for &(at, ordinal) in &writer.expressions {
+            if self.covers(at) && indexed.is_in(at) && indexed.values[ordinal].is_null() {
+                let bound = checks.generated.iter().find(|(other, _)| *other == ordinal);
+                let (_, expr) = bound.ok_or_else(|| SqlError::internal("an index expression is not bound"))?;
+                let value = value_as(role, expr, &indexed.values, cx).await?;
+                indexed.values.to_mut()[ordinal] = value;
+            }
+        }
+        Ok(indexed)
     }
 }

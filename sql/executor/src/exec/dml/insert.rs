@@ -4,28 +4,24 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use bytes::Bytes;
 use meridian_clock::thresholds::BULK_LOAD_ROWS;
-use meridian_txn::api::{Expect, LockStrength};
-use rustc_hash::FxHashSet;
 
 use super::changed_keys::ChangedKeys;
-use super::checks::{ask_queries, check_constraints, check_views, has_view_checks, must_stay_in_partition};
+use super::checks::{ask_queries, check_views, has_view_checks, must_stay_in_partition};
 use super::conflict::{Met, Upsert, affected_twice, searches_before_placing};
-use super::key_locks::KeyLocks;
+use super::effects::{Change, Driver, RowRules};
 use super::row_by_row::RowByRow;
-use super::writer::{Entry, TableWriter, UniqueKeys};
+use super::writer::TableWriter;
 use crate::error::{Result, SqlError};
 use crate::exec::batch::{RowBatch, WIDE_BATCH_BYTES, bytes_of};
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::copy::BulkWriter;
-use crate::exec::monitor::{TableAccess, count_written};
 use crate::exec::relational::basic::mismatch;
 use crate::exec::relational::cte;
 use crate::exec::spill::RowStore;
 use crate::exec::{Operator, fk, sequence, subquery, walk};
 use crate::plan::expr::Expr;
-use crate::plan::node::{Insert, Node, OnConflict, Plan};
+use crate::plan::node::{Insert, Node, Plan};
 use crate::types::Datum;
 
 /// A source with more bytes is a bulk load, however few rows it has.
@@ -52,8 +48,7 @@ struct State {
     drained: Option<Box<RowStore>>,
     /// The rest of a batch in which ON CONFLICT has met wide rows, and how many of them to try next.
     rest: Option<(RowBatch, usize)>,
-    /// Leave uniqueness to the commit.
-    blind: bool,
+    driver: Driver,
     /// Many rows: they are laid early.
     bulk: Option<BulkWriter>,
     /// Primary keys that this statement inserted or updated (ON CONFLICT DO UPDATE may not touch a row twice).
@@ -86,8 +81,8 @@ impl InsertOperator {
         begin(insert, &writer, cx).await?;
         let table = table_of(&insert.table)?;
         let ordinals = source_ordinals(insert)?;
-        let (ahead, touched) = (VecDeque::new(), ChangedKeys::default());
-        let mut state = State { writer, ordinals, ahead, source_done: false, drained: None, rest: None, blind: false, bulk: None, touched };
+        let (ahead, touched, driver) = (VecDeque::new(), ChangedKeys::default(), Driver::Batches);
+        let mut state = State { writer, ordinals, ahead, source_done: false, drained: None, rest: None, driver, bulk: None, touched };
         if insert.conflict.is_none() && !self.row_by_row {
             let (mut rows, mut bytes) = (0, 0);
             while !state.source_done && rows < BULK_LOAD_ROWS.get() && bytes < READ_AHEAD_BYTES {
@@ -99,12 +94,13 @@ impl InsertOperator {
                     }
                 }
             }
-            // Only a statement of one batch: duplicates within a longer one would have to be remembered.
-            state.blind = may_write_blind(cx) && state.source_done && state.ahead.len() <= 1;
+            if state.source_done && state.ahead.len() <= 1 {
+                state.driver = Driver::WholeInsert;
+            }
             if !state.source_done && insert.returning.is_none() && !ask_queries(&insert.checks) && !cx.state.written.tracks(insert.table.id)
             {
                 let bulk = BulkWriter::new(&insert.table, Arc::new(insert.checks.clone()))?;
-                state.bulk = Some(if cx.state.writes_once { bulk.with_ingestion(cx) } else { bulk });
+                state.bulk = Some(if cx.state.writes_once { bulk.with_ingestion() } else { bulk });
             }
         }
         if insert.conflict.is_some() && fk::exclude::excludes(table) {
@@ -159,36 +155,30 @@ impl Operator for InsertOperator {
             return Ok(None);
         };
         cx.cancel.go_on().await?;
-        if state.bulk.is_none() {
-            cx.spill_writes().await?;
-        }
         if let Some(bulk) = &mut state.bulk {
             let (width, mut row) = (table_of(&insert.table)?.columns.len(), Vec::new());
             for source in batch.rows() {
                 fill_row(&mut row, width, &state.ordinals, source);
-                if bulk.push(None, &mut row, cx)? {
-                    bulk.flush(cx).await?;
-                }
+                bulk.push(None, &mut row, cx).await?;
             }
             cx.state.affected += batch.len as u64;
             self.state = Some(state);
             return Ok(Some(RowBatch::new(0)));
         }
-        let mut rows = full_rows(&state.ordinals, insert, &batch)?;
-        if !searches_before_placing(insert, cx)? {
-            fk::region_key::place_new(&insert.table, &mut rows, cx).await?;
-        }
-        rows.iter_mut().try_for_each(|row| check_constraints(&insert.table, &insert.checks, row, cx))?;
+        let rules = RowRules::new(&state.writer, &insert.checks, state.driver);
         let written = match &insert.conflict {
-            None if state.blind => state.insert_blind(insert, rows, cx)?,
-            None => state.insert_checked(insert, rows, cx).await?,
+            None => {
+                let mut rows = full_rows(insert, &state.ordinals, &batch)?;
+                rules.write(&mut rows.datums.chunks_mut(rows.width).map(Change::insert).collect::<Vec<_>>(), cx).await?;
+                rows
+            }
             Some(conflict) => {
-                let (written, done) = insert_or((&state.writer, &mut state.touched), insert, conflict, rows, cx).await?;
+                let rows = full_rows(insert, &state.ordinals, &batch)?.rows().map(<[Datum]>::to_vec).collect();
+                let (written, done) = insert_or(Upsert { rules, insert, conflict }, &mut state.touched, rows, cx).await?;
                 state.keep_rest(batch, done);
                 written
             }
         };
-        written.rows().try_for_each(|row| cx.state.written.record(&state.writer, row))?;
         fk::check_many_early(cx).await?;
         if has_view_checks(&insert.checks) {
             for at in 0..written.len {
@@ -217,11 +207,6 @@ pub(in crate::exec) async fn begin(insert: &Insert, writer: &TableWriter, cx: &m
     Ok(())
 }
 
-/// Whether the statement may leave uniqueness to the commit. A transaction that has met others waits for them with locks instead.
-fn may_write_blind(cx: &ExecContext<'_>) -> bool {
-    cx.autocommit && !cx.txn.has_restarted()
-}
-
 /// Inserts the only row of a statement, and returns the row that RETURNING sees. `None`: ON CONFLICT has left it out. `ordinals`: from [`source_ordinals`].
 pub(in crate::exec) async fn insert_row(
     insert: &Insert,
@@ -232,44 +217,15 @@ pub(in crate::exec) async fn insert_row(
 ) -> Result<Option<Vec<Datum>>> {
     let mut row = vec![Datum::Null; writer.reader.width];
     ordinals.iter().zip(source).for_each(|(ordinal, value)| row[*ordinal] = value);
-    if !searches_before_placing(insert, cx)? {
-        fk::region_key::place_one(&insert.table, (None, &mut row), cx).await?;
-    }
-    check_constraints(&insert.table, &insert.checks, &mut row, cx)?;
     if let Some(conflict) = &insert.conflict {
-        let (written, _) = Box::pin(insert_or((writer, &mut ChangedKeys::default()), insert, conflict, vec![row], cx)).await?;
+        let upsert = Upsert { rules: RowRules::new(writer, &insert.checks, Driver::Batches), insert, conflict };
+        let (written, _) = Box::pin(insert_or(upsert, &mut ChangedKeys::default(), vec![row], cx)).await?;
         cx.state.affected += written.len as u64;
         return Ok((!written.is_empty()).then_some(written.datums));
     }
-    let entries = writer.entries(&row, &insert.checks, cx)?;
-    if may_write_blind(cx) {
-        count_written(insert.table.id, TableAccess::Insert, 1, cx);
-        entries.iter().try_for_each(|entry| write_blind(writer, entry, &row, cx))?;
-    } else {
-        let (keys, mut known) = (entries.iter().filter(|e| writer.is_checked(e)).map(|e| e.key.clone()).collect(), UniqueKeys::default());
-        KeyLocks { writer, strength: LockStrength::NoKeyUpdate, arbiters: &[] }.take(keys, &mut known, cx).await?;
-        writer.insert(&row, entries, &mut known, cx)?;
-    }
-    fk::note_insert(&insert.table, &row, cx)?;
+    RowRules::new(writer, &insert.checks, Driver::WholeInsert).write(&mut [Change::insert(&mut row)], cx).await?;
     cx.state.affected += 1;
     Ok(Some(row))
-}
-
-/// Writes an entry of a new row. The commit checks that a unique key is free.
-fn write_blind(writer: &TableWriter, entry: &Entry, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
-    if entry.layout == 0 {
-        writer.mark_insert(&entry.key, cx)?;
-        writer.record(None, Some(row), cx)?;
-    }
-    if entry.unique && !table_of(&writer.relation)?.foreign_keys.is_empty() {
-        fk::note_unchecked_key(&entry.key, cx);
-    }
-    let expect = if entry.unique { Expect::Absent } else { Expect::AsRead };
-    let value = writer.value_to_write(entry.layout, &entry.key, entry.value.clone(), true, cx)?;
-    cx.txn.write(entry.key.clone(), Some(value), expect).map_err(|error| match error {
-        meridian_txn::api::KvError::KeyExists { .. } => writer.violation(entry, row, cx),
-        other => crate::exec::context::kv_error(other),
-    })
 }
 
 /// Whether RETURNING sees, behind each row, whether `DO UPDATE` has written it, and the row that it has replaced.
@@ -297,17 +253,17 @@ pub(in crate::exec) fn source_ordinals(insert: &Insert) -> Result<Vec<usize>> {
 }
 
 /// Full rows from source rows; columns that the statement does not name are null.
-fn full_rows(ordinals: &[usize], insert: &Insert, batch: &RowBatch) -> Result<Vec<Vec<Datum>>> {
+pub(super) fn full_rows(insert: &Insert, ordinals: &[usize], source: &RowBatch) -> Result<RowBatch> {
     let width = table_of(&insert.table)?.columns.len();
-    let full = |source: &[Datum]| {
-        let mut row = Vec::with_capacity(width);
-        fill_row(&mut row, width, ordinals, source);
-        row
-    };
-    Ok(batch.rows().map(full).collect())
+    let (mut rows, mut row) = (RowBatch::with_capacity(width, source.len), Vec::new());
+    for values in source.rows() {
+        fill_row(&mut row, width, ordinals, values);
+        rows.push_owned(row.drain(..));
+    }
+    Ok(rows)
 }
 
-pub(super) fn fill_row(row: &mut Vec<Datum>, width: usize, ordinals: &[usize], source: &[Datum]) {
+fn fill_row(row: &mut Vec<Datum>, width: usize, ordinals: &[usize], source: &[Datum]) {
     row.clear();
     row.resize(width, Datum::Null);
     for (ordinal, datum) in ordinals.iter().zip(source) {
@@ -324,57 +280,27 @@ impl State {
         }
         self.rest = Some((rest, done));
     }
-
-    fn insert_blind(&mut self, insert: &Insert, rows: Vec<Vec<Datum>>, cx: &mut ExecContext<'_>) -> Result<RowBatch> {
-        let mut written = RowBatch::new(self.writer.reader.width);
-        count_written(insert.table.id, TableAccess::Insert, rows.len(), cx);
-        let mut seen: FxHashSet<Bytes> = FxHashSet::default();
-        for row in rows {
-            for entry in self.writer.entries(&row, &insert.checks, cx)? {
-                if entry.unique && !seen.insert(entry.key.clone()) {
-                    return Err(self.writer.violation(&entry, &row, cx));
-                }
-                write_blind(&self.writer, &entry, &row, cx)?;
-            }
-            fk::note_insert(&insert.table, &row, cx)?;
-            written.push_owned(row);
-        }
-        Ok(written)
-    }
-
-    async fn insert_checked(&mut self, insert: &Insert, rows: Vec<Vec<Datum>>, cx: &mut ExecContext<'_>) -> Result<RowBatch> {
-        let mut entries = Vec::with_capacity(rows.len());
-        let mut keys = Vec::new();
-        for row in &rows {
-            let of_row = self.writer.entries(row, &insert.checks, cx)?;
-            keys.extend(of_row.iter().filter(|e| self.writer.is_checked(e)).map(|e| e.key.clone()));
-            entries.push(of_row);
-        }
-        let mut known = UniqueKeys::default();
-        KeyLocks { writer: &self.writer, strength: LockStrength::NoKeyUpdate, arbiters: &[] }.take(keys, &mut known, cx).await?;
-        let mut written = RowBatch::with_capacity(self.writer.reader.width, rows.len());
-        for (row, entries) in rows.into_iter().zip(entries) {
-            self.writer.insert(&row, entries, &mut known, cx)?;
-            fk::note_insert(&insert.table, &row, cx)?;
-            written.push_owned(row);
-        }
-        Ok(written)
-    }
 }
 
 /// ON CONFLICT: the keys of all rows are locked, and then the rows are taken one by one. It stops early if they are wide, and returns how
 /// many it has taken.
 async fn insert_or(
-    (writer, touched): (&TableWriter, &mut ChangedKeys),
-    insert: &Insert,
-    conflict: &OnConflict,
+    upsert: Upsert<'_>,
+    touched: &mut ChangedKeys,
     mut rows: Vec<Vec<Datum>>,
     cx: &mut ExecContext<'_>,
 ) -> Result<(RowBatch, usize)> {
-    let upsert = Upsert { writer, insert, conflict };
-    let mut locked = upsert.lock(&mut rows, !searches_before_placing(insert, cx)?, cx).await?;
+    let Upsert { rules, insert, .. } = upsert;
+    let (writer, is_placed) = (rules.writer, !searches_before_placing(insert, cx)?);
+    if is_placed {
+        fk::region_key::place_new(&insert.table, &mut rows, cx).await?;
+    }
+    for row in &mut rows {
+        rules.check(&mut Change::insert(row), cx).await?;
+    }
+    let mut locked = upsert.lock(&mut rows, is_placed, cx).await?;
     touched.load(writer, locked.existing.values().map(Vec::as_slice), cx).await?;
-    let companions = writer.lock_companions(locked.existing.values().map(Vec::as_slice).collect(), cx).await?;
+    locked.keys.ahead = writer.lock_companions(locked.existing.values().map(Vec::as_slice).collect(), cx).await?;
     let width = writer.reader.width;
     let mut written = RowBatch::new(if returns_update_flag(insert) { 2 * width + 1 } else { width });
     let (mut done, mut bytes) = (0, 0);
@@ -386,8 +312,7 @@ async fn insert_or(
         let (update, old) = match upsert.met(&row, &entries, &mut locked, cx).await? {
             Met::Nothing => {
                 touched.insert(writer.primary_key(&row)?);
-                writer.insert(&row, entries, &mut locked.known, cx)?;
-                fk::note_insert(&insert.table, &row, cx)?;
+                upsert.insert(&mut row, entries, &mut locked, cx).await?;
                 append_replaced(insert, &mut row, None);
                 written.push_owned(row);
                 continue;
@@ -401,18 +326,12 @@ async fn insert_or(
         }
         let Some(mut new) = upsert.updated(update, &old, &row, cx).await? else { continue };
         must_stay_in_partition(&insert.table, &insert.checks, &new, cx)?;
-        fk::region_key::place_one(&insert.table, (Some(&old), &mut new), cx).await?;
-        check_constraints(&insert.table, &insert.checks, &mut new, cx)?;
-        let mut before = writer.entries(&old, &insert.checks, cx)?;
-        if writer.has_companions() {
-            Box::pin(writer.use_stored_entries(vec![&mut before], &companions, cx)).await?;
-        }
-        let after = writer.entries(&new, &insert.checks, cx)?;
-        writer.learn(writer.keys_to_learn(&before, &after), &mut locked.known, cx).await?;
-        writer.update((&old, &before), (&new, after), &mut locked.known, cx)?;
+        let changes = &mut [Change::update(&old, &mut new)];
+        rules.complete(changes, cx).await?;
+        rules.compute(changes, None, cx).await?;
+        rules.store(changes, &mut locked.keys, cx).await?;
         touched.insert(key);
         touched.insert(writer.primary_key(&new)?);
-        fk::note_update(&insert.table, &old, &new, cx)?;
         bytes += bytes_of(&new);
         append_replaced(insert, &mut new, Some(old));
         written.push_owned(new);

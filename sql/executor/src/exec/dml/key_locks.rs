@@ -14,6 +14,7 @@ use super::writer::{TableWriter, UniqueKeys};
 use crate::error::Result;
 use crate::exec::context::ExecContext;
 use crate::exec::fk::global_parents::ParentWriter;
+use crate::exec::fk::regional::is_untouched;
 
 /// Primary keys and rows without their large values, by the key under which each was asked for.
 pub(super) type StoredRows = FxHashMap<Bytes, (Bytes, Bytes)>;
@@ -71,6 +72,31 @@ impl KeyLocks<'_> {
         keys.sort_unstable();
         keys.dedup();
         Box::pin(self.take_several(keys, None, known, cx)).await
+    }
+
+    /// Locks `keys`, and `parents` `FOR KEY SHARE`, in one round. Unless all keys are free, it keeps no lock and leaves `known` alone: the statement
+    /// must not hold a parent while it waits for a key, since PostgreSQL does not. The check of a foreign key deals with a busy or missing parent.
+    pub async fn try_with_parents(
+        &self,
+        keys: &[Bytes],
+        parents: Vec<Bytes>,
+        known: &mut UniqueKeys,
+        cx: &mut ExecContext<'_>,
+    ) -> Result<()> {
+        if parents.is_empty() {
+            return Ok(());
+        }
+        let mut new_locks: Vec<Bytes> = keys.iter().chain(&parents).filter(|key| is_untouched(key, cx)).cloned().collect();
+        let lock = Some(Locking { strength: LockStrength::KeyShare, wait: LockWait::SkipLocked });
+        let mut gets: Vec<Get> = keys.iter().map(|key| self.get(key, LockWait::SkipLocked)).collect();
+        gets.extend(parents.into_iter().map(|key| Get { key, columns: Columns::Existence, lock }));
+        if cx.get(gets).await?.iter().take(keys.len()).all(|got| *got == Got::Value(None)) {
+            known.extend(keys.iter().map(|key| (key.clone(), None)));
+            return Ok(());
+        }
+        new_locks.retain(|key| cx.txn.lock_strength(key).is_some());
+        cx.txn.unlock(&new_locks).await;
+        Ok(())
     }
 
     /// Without `releasable` it does not wait for a lock, and answers `None` instead.

@@ -57,7 +57,7 @@ impl Loader {
     ) -> Result<Self> {
         let (table, calls_volatile) = (relation.id, calls(per_row, &checks, is_volatile_call) || calls_functions(&checks));
         if !calls_volatile && !relation.triggers.may_fire(TriggerEvent::Insert) {
-            let bulk = BulkWriter::new(relation, checks)?.with_ingestion(cx);
+            let bulk = BulkWriter::new(relation, checks)?.with_ingestion();
             return Ok(Loader { table, method: Method::Bulk(Box::new(bulk)) });
         }
         let stored = if is_view(relation) { None } else { Some(Arc::new(TableWriter::new(relation)?)) };
@@ -89,12 +89,7 @@ impl Loader {
     pub async fn push(&mut self, line: u64, row: &mut Vec<Datum>, cx: &mut ExecContext<'_>) -> Result<()> {
         match &mut self.method {
             Method::ByRow(rows) => Box::pin(rows.push(line, row, cx)).await,
-            Method::Bulk(bulk) => {
-                if bulk.push(Some(line), row, cx)? {
-                    bulk.flush(cx).await?;
-                }
-                Ok(())
-            }
+            Method::Bulk(bulk) => bulk.push(Some(line), row, cx).await,
         }
     }
 
@@ -137,8 +132,8 @@ impl RowLoader {
         let rows = std::mem::take(&mut self.waiting);
         self.waiting_bytes = 0;
         self.writer.lock_ahead(&rows.iter().map(|(_, row)| row.as_slice()).collect::<Vec<_>>(), cx).await?;
-        for (line, row) in rows {
-            let written = self.writer.write_new(&row, &self.checks, cx).await;
+        for (line, mut row) in rows {
+            let written = self.writer.write_new(&mut row, &self.checks, cx).await;
             written.map_err(|error| at_line(error, &self.writer.relation, Some(line)))?;
             self.written += 1;
         }

@@ -7,25 +7,25 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use bytes::Bytes;
 use meridian_txn::api::{Columns, Get, Got, KvError, LockStrength, LockWait, Locking, RetryCause};
 
 use super::changed_keys::ChangedKeys;
-use super::checks::{check_constraints, check_views};
+use super::checks::check_views;
+use super::effects::{Change, Driver, RowRules};
+use super::pipeline::LockedKeys;
 use super::reentry::already_modified;
 use super::row_by_row::RowByRow;
-use super::update_locks::UpdateLocks;
-use super::writer::{Entry, TableWriter, UniqueKeys};
-use super::written_rows::WrittenRows;
+use super::sink::Sink;
+use super::writer::TableWriter;
 use crate::catalog::descriptor::TableDescriptor;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::batch::{RowBatch, WIDE_BATCH_BYTES, bytes_of};
 use crate::exec::context::{ExecContext, table_of};
-use crate::exec::monitor::{TableAccess, count_written};
 use crate::exec::relational::basic::mismatch;
 use crate::exec::{Operator, cancel, fk, sequence, subquery, value, walk};
 use crate::plan::expr::Expr;
 use crate::plan::node::{Merge, MergeAction, MergeClause, Node, Plan};
+use crate::plan::update_lock::{UpdatedBy, lock_strength};
 use crate::types::Datum;
 
 /// State of a `Merge`.
@@ -38,13 +38,6 @@ pub(crate) struct MergeOperator {
     waiting: VecDeque<RowBatch>,
     /// The rest of a batch whose new rows were wide, with the position of each row's clause.
     rest: Option<(RowBatch, Vec<Option<usize>>)>,
-}
-
-/// What is to be done with a row.
-enum Change {
-    Insert { row: Vec<Datum>, entries: Vec<Entry> },
-    Update { old: Vec<Datum>, before: Vec<Entry>, new: Vec<Datum>, after: Vec<Entry> },
-    Delete { old: Vec<Datum>, entries: Vec<Entry> },
 }
 
 impl MergeOperator {
@@ -125,8 +118,10 @@ pub(super) async fn choose<'p>(
             if !changed.insert(key.clone()) || cx.state.written.contains(&key) {
                 return Err(changed_twice());
             }
-            let may_keep_keys = writer.is_referenced() && matches!(action, Some(MergeAction::Update(_)));
-            let strength = if may_keep_keys { LockStrength::NoKeyUpdate } else { LockStrength::Update };
+            let strength = match action {
+                Some(MergeAction::Update(values)) => lock_strength(&merge.table, values, UpdatedBy::Merge),
+                _ => LockStrength::Update,
+            };
             gets.push(Get { key: key.clone(), columns: Columns::All, lock: Some(Locking { strength, wait }) });
             rows.push((at, key));
         }
@@ -161,72 +156,6 @@ fn changed_twice() -> SqlError {
         .hint("Ensure that not more than one source row matches any one target row.")
 }
 
-impl Change {
-    fn written_bytes(&self) -> usize {
-        match self {
-            Change::Insert { row, .. } | Change::Update { new: row, .. } => bytes_of(row),
-            Change::Delete { .. } => 0,
-        }
-    }
-
-    fn old_entries(&mut self) -> Option<&mut Vec<Entry>> {
-        match self {
-            Change::Update { before: entries, .. } | Change::Delete { entries, .. } => Some(entries),
-            Change::Insert { .. } => None,
-        }
-    }
-
-    /// Adds the unique keys to read and the locks to take before the change is applied.
-    fn prepare(&self, writer: &TableWriter, keys: &mut Vec<Bytes>, locks: &mut UpdateLocks) -> Result<()> {
-        match self {
-            Change::Insert { entries, .. } => keys.extend(entries.iter().filter(|e| e.unique).map(|e| e.key.clone())),
-            Change::Update { before, after, .. } => {
-                keys.extend(writer.keys_to_learn(before, after));
-                if writer.is_referenced() {
-                    locks.add(writer, before, after)?;
-                }
-            }
-            Change::Delete { entries, .. } => keys.extend(writer.keys_to_learn(entries, &[])),
-        }
-        Ok(())
-    }
-
-    /// Writes the change. Returns the row that was written or deleted.
-    fn apply(self, merge: &Merge, writer: &TableWriter, known: &mut UniqueKeys, cx: &mut ExecContext<'_>) -> Result<Vec<Datum>> {
-        self.record(writer, &mut cx.state.written)?;
-        match self {
-            Change::Insert { row, entries } => {
-                writer.insert(&row, entries, known, cx)?;
-                fk::note_insert(&merge.table, &row, cx).map(|()| row)
-            }
-            Change::Update { old, before, new, after } => {
-                writer.update((&old, &before), (&new, after), known, cx)?;
-                fk::note_update(&merge.table, &old, &new, cx).map(|()| new)
-            }
-            Change::Delete { old, entries } => {
-                writer.record_deletes(&[&old], cx)?;
-                entries.iter().try_for_each(|entry| writer.remove_entry(entry, known, cx))?;
-                count_written(merge.table.id, TableAccess::Delete, 1, cx);
-                fk::note_delete(&merge.table, &old, cx).map(|()| old)
-            }
-        }
-    }
-
-    /// Records the change among the statement's writes. A subquery may have run a CTE that has changed the row since it was chosen.
-    fn record(&self, writer: &TableWriter, written: &mut WrittenRows) -> Result<()> {
-        if let Change::Update { old, .. } | Change::Delete { old, .. } = self {
-            if written.contains_row(writer, old)? {
-                return Err(changed_twice());
-            }
-            written.record(writer, old)?;
-        }
-        match self {
-            Change::Insert { row, .. } | Change::Update { new: row, .. } => written.record(writer, row),
-            Change::Delete { .. } => Ok(()),
-        }
-    }
-}
-
 /// Puts computed values into a row of the table.
 pub(super) async fn fill(
     table: &TableDescriptor,
@@ -244,53 +173,41 @@ pub(super) async fn fill(
     Ok(())
 }
 
-/// The change that an action makes of a source row.
-async fn change(
-    merge: &Merge,
-    writer: &TableWriter,
-    action: &MergeAction,
-    source: &[Datum],
-    cx: &mut ExecContext<'_>,
-) -> Result<Option<Change>> {
+/// The row that `action` writes for a source row, or the one that it deletes. `None`: it does nothing.
+pub(super) async fn row_of(merge: &Merge, action: &MergeAction, source: &[Datum], cx: &mut ExecContext<'_>) -> Result<Option<Vec<Datum>>> {
     let table = table_of(&merge.table)?;
-    let width = table.columns.len();
-    Ok(match action {
-        MergeAction::Nothing | MergeAction::Returning(_) => None,
-        MergeAction::Delete => {
-            let old = source[..width].to_vec();
-            Some(Change::Delete { entries: writer.entries(&old, &merge.checks, cx)?, old })
-        }
-        MergeAction::Update(values) => {
-            let old = source[..width].to_vec();
-            let mut new = old.clone();
-            fill(table, values, source, &mut new, cx).await?;
-            check_constraints(&merge.table, &merge.checks, &mut new, cx)?;
-            let (before, after) = (writer.entries(&old, &merge.checks, cx)?, writer.entries(&new, &merge.checks, cx)?);
-            Some(Change::Update { old, before, new, after })
-        }
-        MergeAction::Insert(values) => {
-            let mut row = vec![Datum::Null; width];
-            fill(table, values, source, &mut row, cx).await?;
-            check_constraints(&merge.table, &merge.checks, &mut row, cx)?;
-            Some(Change::Insert { entries: writer.entries(&row, &merge.checks, cx)?, row })
-        }
-    })
+    let (mut row, values) = match action {
+        MergeAction::Nothing | MergeAction::Returning(_) => return Ok(None),
+        MergeAction::Delete => (source[..table.columns.len()].to_vec(), &[][..]),
+        MergeAction::Update(values) => (source[..table.columns.len()].to_vec(), &values[..]),
+        MergeAction::Insert(values) => (vec![Datum::Null; table.columns.len()], &values[..]),
+    };
+    fill(table, values, source, &mut row, cx).await.map(|()| Some(row))
 }
 
-/// Gives the new rows the regions of their parents, and computes their entries again.
-async fn place(merge: &Merge, writer: &TableWriter, changes: Vec<&mut Change>, cx: &mut ExecContext<'_>) -> Result<()> {
-    let mut rows = Vec::with_capacity(changes.len());
-    for change in changes {
-        match change {
-            Change::Update { old, new, after, .. } => rows.push((Some(&old[..]), new, after)),
-            Change::Insert { entries, row } => rows.push((None, row, entries)),
-            Change::Delete { .. } => {}
+/// A source row, its action, and the result of [`row_of`].
+type Merged<'p> = (&'p [Datum], &'p MergeAction, Vec<Datum>);
+
+/// Writes the changes of one batch.
+async fn write(merge: &Merge, writer: &TableWriter, rows: &mut [Merged<'_>], cx: &mut ExecContext<'_>) -> Result<()> {
+    let (rules, mut locked) = (RowRules::new(writer, &merge.checks, Driver::Batches), LockedKeys::default());
+    let mut changes = Vec::with_capacity(rows.len());
+    for (source, action, row) in rows {
+        let old = (!matches!(action, MergeAction::Insert(_))).then_some(&source[..writer.reader.width]);
+        // A subquery may have run a CTE that has changed the row since it was chosen.
+        if old.map_or(Ok(false), |old| cx.state.written.contains_row(writer, old))? {
+            return Err(changed_twice());
         }
+        changes.push(Change::new(old, (!matches!(action, MergeAction::Delete)).then_some(&mut row[..])));
     }
-    fk::region_key::place(&merge.table, rows.iter_mut().map(|(old, new, _)| (*old, &mut new[..])).collect(), cx).await?;
-    for (_, new, entries) in rows {
-        check_constraints(&merge.table, &merge.checks, new, cx)?;
-        *entries = writer.entries(new, &merge.checks, cx)?;
+    rules.complete(&mut changes, cx).await?;
+    rules.compute(&mut changes, None, cx).await?;
+    rules.lock(&mut changes, &mut locked, cx).await?;
+    for change in &mut changes {
+        rules.apply(change, &mut Sink::Buffer(&mut locked.known), cx)?;
+        if let Some(row) = change.new.as_deref() {
+            check_views(&merge.table, &merge.checks, row, cx).await?;
+        }
     }
     Ok(())
 }
@@ -310,48 +227,29 @@ impl Operator for MergeOperator {
         let batch = if rest.is_some() { rest } else { self.next_source(merge, reads_sequences, cx).await? };
         let Some(batch) = batch else { return Ok(None) };
         cx.cancel.go_on().await?;
-        writer.prepare(cx).await?;
         fk::check_many_early(cx).await?;
         let chosen = match clauses {
             Some(clauses) => clauses.into_iter().map(|at| Some(&merge.clauses[at?].action)).collect(),
             None => choose(merge, &writer, &batch, &mut self.changed, cx).await?,
         };
-        let (mut changes, mut keys, mut locks, mut bytes) = (Vec::with_capacity(batch.len), Vec::new(), UpdateLocks::default(), 0);
-        for (at, row) in batch.rows().enumerate() {
+        let (mut rows, mut bytes) = (Vec::with_capacity(batch.len), 0);
+        for (at, source) in batch.rows().enumerate() {
             if bytes >= WIDE_BATCH_BYTES {
                 self.keep_rest(merge, &batch, &chosen, at);
                 break;
             }
             let Some(action) = chosen[at] else { continue };
-            let Some(change) = change(merge, &writer, action, row, cx).await? else { continue };
-            bytes += change.written_bytes();
-            changes.push((change, action, row));
+            let Some(row) = row_of(merge, action, source, cx).await? else { continue };
+            bytes += bytes_of(&row);
+            rows.push((source, action, row));
         }
-        if merge.table.region_key().is_some() {
-            Box::pin(place(merge, &writer, changes.iter_mut().map(|(change, ..)| change).collect(), cx)).await?;
-        }
-        if writer.has_companions() {
-            let old = changes.iter_mut().filter_map(|(change, ..)| change.old_entries()).collect();
-            Box::pin(writer.use_stored_entries(old, &UniqueKeys::default(), cx)).await?;
-        }
-        changes.iter().try_for_each(|(change, ..)| change.prepare(&writer, &mut keys, &mut locks))?;
-        locks.take(&writer, cx).await?;
-        let mut known = UniqueKeys::default();
-        writer.learn(keys, &mut known, cx).await?;
-        let mut returned = RowBatch::new(writer.reader.width + 3 + batch.width);
-        for (change, action, source) in changes {
-            let row = change.apply(merge, &writer, &mut known, cx)?;
-            if !matches!(action, MergeAction::Delete) {
-                check_views(&merge.table, &merge.checks, &row, cx).await?;
-            }
-            cx.state.affected += 1;
-            if !returning.is_empty() {
-                returned.push_owned(returned_row(row, action, source));
-            }
-        }
+        write(merge, &writer, &mut rows, cx).await?;
+        cx.state.affected += rows.len() as u64;
         if returning.is_empty() {
             return Ok(Some(RowBatch::new(0)));
         }
+        let mut returned = RowBatch::new(writer.reader.width + 3 + batch.width);
+        rows.into_iter().for_each(|(source, action, row)| returned.push_owned(returned_row(row, action, source)));
         let suspends = walk::any_suspends(returning.iter().copied());
         subquery::project(&returning, suspends, &returned, cx).await.map(Some)
     }

@@ -1,20 +1,22 @@
 //! What an UPDATE or a DELETE makes of one page of rows ([`super::page_writes`]).
 //!
-//! An entry that contains its row's primary key belongs to that row alone, so it can wait for the end of the statement. So can every entry that a DELETE
-//! removes. The unique keys of an UPDATE are looked up and written page by page, in the order of the rows.
+//! The rows themselves are computed first, and sent. All their other effects follow once the page is known to be written.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use meridian_storage::{Key, Version};
+use meridian_storage::Key;
 use meridian_txn::api::LockStrength;
 
-use super::checks::{check_constraints, has_view_checks};
+use super::checks::has_view_checks;
 use super::delete::index_expressions;
-use super::index_calls::computes_with_calls;
+use super::effects::{Change, Driver, RowRules};
+use super::entry_arena::EntryArena;
+use super::pipeline::LockedKeys;
+use super::sink::Sink;
 use super::sorted_writes::SortedWrites;
 use super::update::Writing;
-use super::writer::{Entry, PackWriter, TableWriter, UniqueKeys};
+use super::writer::TableWriter;
 use crate::error::Result;
 use crate::exec::batch::RowBatch;
 use crate::exec::context::{ExecContext, table_of};
@@ -24,7 +26,6 @@ use crate::exec::scan::unlocked_pages::PageFormat;
 use crate::exec::{fk, large_values, walk};
 use crate::plan::expr::Expr;
 use crate::plan::node::{Node, Plan, RowChecks, Scan, Update};
-use crate::types::Datum;
 
 /// Bytes of the new rows of one page. After a page with more, the next ones have fewer rows.
 const WRITTEN_BYTES_MAX: usize = 2 << 20;
@@ -45,62 +46,42 @@ pub(super) struct PageWriter {
     writer: TableWriter,
     checks: Arc<RowChecks>,
     /// `None` for a DELETE.
-    update: Option<UpdatedIndexes>,
+    update: Option<Arc<Writing>>,
+    /// By layout, the secondary indexes whose entries the statement may change.
+    indexes: Vec<bool>,
     entries: SortedWrites,
     pub page_rows_max: u64,
     /// How the statement locks its rows.
     pub strength: LockStrength,
 }
 
-/// By layout, the secondary indexes whose entries an UPDATE may change.
-struct UpdatedIndexes {
-    unique: Vec<bool>,
-    others: Vec<bool>,
-    writing: Arc<Writing>,
-}
-
-impl UpdatedIndexes {
-    /// `None`: the rows need locks of their own.
-    fn of(update: &Update, writer: &TableWriter) -> Result<Option<Self>> {
-        let writing = update.derived.get(|| Writing::new(update))?;
-        let touched = |is_unique: bool| -> Vec<bool> {
-            let layouts = writer.layouts.iter().zip(&writing.touched);
-            layouts.map(|(layout, is_touched)| *is_touched && !layout.primary && layout.unique == is_unique).collect()
-        };
-        let (unique, others) = (touched(true), touched(false));
-        // The writers of children lock a parent's unique entries.
-        let changes_referenced_keys = writer.is_referenced() && unique.contains(&true);
-        let suspends = walk::any_suspends(update.assignments.iter().map(|(_, value)| value)) || has_view_checks(&update.checks);
-        Ok((!changes_referenced_keys && !suspends).then_some(UpdatedIndexes { unique, others, writing }))
-    }
+fn rules<'a>(writer: &'a TableWriter, checks: &'a RowChecks, indexes: &'a [bool]) -> RowRules<'a> {
+    RowRules { indexes: Some(indexes), ..RowRules::new(writer, checks, Driver::Batches) }
 }
 
 impl PageWriter {
-    /// `None`: a trigger, a foreign key, a change stream or another part of the statement needs the rows one by one.
+    /// `None`: the statement or its effects need the rows one by one.
     pub fn new(plan: &Plan, scan: &Scan, cx: &mut ExecContext<'_>) -> Result<Option<Self>> {
         let (writer, table, state) = (TableWriter::new(&scan.table)?, table_of(&scan.table)?, &cx.state);
         let is_alone = state.writes_once && !state.written.tracks(scan.table.id) && !state.setting_order.can_change();
         let runs_statements = state.reentry.is_possible || state.reentry.calls_routines;
         let has_whole_rows = scan.columns.iter().eq(table.columns.iter().map(|column| &column.id));
-        let is_streamed = writer.recorder(cx)?.is_some() || writer.keeps_images(cx);
-        if !is_alone || runs_statements || !has_whole_rows || is_streamed || scan.table.by_row().is_some() || writer.has_building_index() {
-            return Ok(None);
-        }
-        if writer.has_companions() {
-            return Ok(None);
-        }
-        let strength = scan.lock.map_or(LockStrength::Update, |lock| lock.strength);
-        let (checks, update) = match &plan.node {
-            Node::Update(_) if strength == LockStrength::Update && !cx.kv.version().allows(Version::EXACT_BULK_LOCKS) => return Ok(None),
+        let (checks, update, assignments) = match &plan.node {
             Node::Update(update) => {
-                let Some(indexes) = UpdatedIndexes::of(update, &writer)? else { return Ok(None) };
-                (Arc::new(update.checks.clone()), Some(indexes))
+                (Arc::new(update.checks.clone()), Some(update.derived.get(|| Writing::new(update))?), Some(&update.assignments[..]))
             }
-            _ if writer.is_referenced() || cx.functions.key_changes().is_some_and(|log| log.is_watched(scan.table.id)) => return Ok(None),
-            _ => (index_expressions(&scan.table, cx)?, None),
+            _ => (index_expressions(&scan.table, cx)?, None, None),
         };
+        let suspends = has_view_checks(&checks) || walk::any_suspends(assignments.into_iter().flatten().map(|(_, value)| value));
+        let is_touched = |at: usize| at != 0 && update.as_ref().is_none_or(|writing| writing.touched[at]);
+        let indexes: Vec<bool> = (0..writer.layouts.len()).map(is_touched).collect();
+        let strength = scan.lock.map_or(LockStrength::Update, |lock| lock.strength);
+        let is_plain = is_alone && has_whole_rows && !runs_statements && !suspends;
+        if !is_plain || !rules(&writer, &checks, &indexes).allows_pages(assignments, strength, cx) {
+            return Ok(None);
+        }
         let entries = SortedWrites::new(&writer.layouts, cx);
-        Ok((!computes_with_calls(&checks)).then_some(PageWriter { writer, checks, update, entries, page_rows_max: u64::MAX, strength }))
+        Ok(Some(PageWriter { writer, checks, update, indexes, entries, page_rows_max: u64::MAX, strength }))
     }
 
     /// Call before each page.
@@ -109,7 +90,7 @@ impl PageWriter {
     }
 
     /// The change of a page, which has no effect yet. `None`: it is left to the ordinary operator.
-    pub fn change(
+    pub async fn change(
         &mut self,
         entries: Vec<(Key, Bytes)>,
         format: &PageFormat,
@@ -120,7 +101,8 @@ impl PageWriter {
         if entries.iter().any(|(_, value)| format.has_large_values(value)) {
             return Ok(None);
         }
-        let needs_rows = self.update.is_some() || self.writer.layouts.len() > 1 || filter.is_some();
+        let needs_rows =
+            self.update.is_some() || filter.is_some() || rules(&self.writer, &self.checks, &self.indexes).delete_has_effects(cx)?;
         let old = RowBatch::with_capacity(self.writer.reader.width, if needs_rows { entries.len() } else { 0 });
         let mut change = PageChange { writes: Vec::with_capacity(entries.len()), old, ..PageChange::default() };
         for (key, value) in entries {
@@ -136,75 +118,52 @@ impl PageWriter {
         }
         change.rows = change.writes.len();
         match &plan.node {
-            Node::Update(update) => self.assign(update, change, cx),
+            Node::Update(update) => self.assign(update, change, cx).await,
             _ => Ok(Some(change)),
         }
     }
 
     /// Adds the new versions to a change that has the keys and the old versions of its rows.
-    fn assign(&mut self, update: &Update, mut change: PageChange, cx: &mut ExecContext<'_>) -> Result<Option<PageChange>> {
-        let Some(UpdatedIndexes { writing, .. }) = &self.update else { return Ok(None) };
-        let (primary, mut values, mut buffer) = (&self.writer.layouts[0], PackWriter::default(), Vec::new());
-        change.new = change.old.clone();
-        let width = change.new.width;
-        for ((old, new), (key, _)) in change.old.rows().zip(change.new.datums.chunks_mut(width)).zip(&change.writes) {
+    async fn assign(&mut self, update: &Update, mut page: PageChange, cx: &mut ExecContext<'_>) -> Result<Option<PageChange>> {
+        let Some(writing) = &self.update else { return Ok(None) };
+        let (rules, primary) = (rules(&self.writer, &self.checks, &self.indexes), &self.writer.layouts[0]);
+        let (mut arena, mut bytes, width) = (EntryArena::default(), 0, page.old.width);
+        page.new = page.old.clone();
+        for (at, (key, written)) in page.writes.iter_mut().enumerate() {
+            let (old, new) = (page.old.row(at), &mut page.new.datums[at * width..][..width]);
             for (ordinal, (_, value)) in writing.ordinals.iter().zip(&update.assignments) {
                 new[*ordinal] = eval(value, old, &mut cx.eval())?;
             }
-            check_constraints(&update.table, &update.checks, new, cx)?;
-            buffer.clear();
-            primary.put_value(new, &mut buffer);
-            let split = large_values::split_new_row(key, &buffer, &self.writer.large_columns)?;
+            rules.check(&mut Change::update(old, new), cx).await?;
+            let value = arena.value(0, primary, new);
+            let split = large_values::split_new_row(key, &value, &self.writer.large_columns)?;
             if split.is_some_and(|split| !split.chunks.is_empty()) || writing.moves && primary.key(new)? != *key {
                 return Ok(None);
             }
-            self.writer.append_xmin(&mut buffer, cx)?;
-            values.push(&[], &buffer);
-            if values.size() > WRITTEN_BYTES_MAX {
-                self.page_rows_max = (change.rows as u64 / 2).max(1);
+            bytes += written.insert(self.writer.with_xmin(value, cx)?).len();
+            if bytes > WRITTEN_BYTES_MAX {
+                self.page_rows_max = (page.rows as u64 / 2).max(1);
                 return Ok(None);
             }
         }
-        let values = values.finish();
-        change.writes.iter_mut().zip(values.entries()).for_each(|((_, written), (_, value))| *written = Some(value));
-        Ok(Some(change))
+        Ok(Some(page))
     }
 
-    /// Takes the index entries and the constraint checks of a page that is written.
-    pub async fn note_written(&mut self, change: PageChange, cx: &mut ExecContext<'_>) -> Result<()> {
-        cx.state.affected += change.rows as u64;
-        let Some(indexes) = &self.update else {
-            count_written(self.writer.relation.id, TableAccess::Delete, change.rows, cx);
-            let entries = &mut self.entries;
-            let mut rows = change.old.rows().filter(|_| self.writer.layouts.len() > 1);
-            return rows.try_for_each(|row| self.writer.visit_keys(row, 1, &self.checks, cx, |index, key| entries.push(index, key, None)));
-        };
-        let rows = || change.old.rows().zip(change.new.rows());
-        if indexes.unique.contains(&true) {
-            self.change_unique_keys(&change, &indexes.unique, cx).await?;
-        } else {
-            count_written(self.writer.relation.id, TableAccess::Update, change.rows, cx);
+    /// Applies the other effects of a page that is written.
+    pub async fn note_written(&mut self, mut page: PageChange, cx: &mut ExecContext<'_>) -> Result<()> {
+        cx.state.affected += page.rows as u64;
+        if page.old.is_empty() {
+            count_written(self.writer.relation.id, TableAccess::Delete, page.rows, cx);
+            return Ok(());
         }
-        for (old, new) in rows().filter(|_| indexes.others.contains(&true)) {
-            let [before, after] = self.entries_of([old, new], &indexes.others, cx)?;
-            self.entries.push_difference(&before, &after)?;
-        }
-        rows().try_for_each(|(old, new)| fk::note_update(&self.writer.relation, old, new, cx))?;
+        let (rules, mut locked) = (rules(&self.writer, &self.checks, &self.indexes), LockedKeys::default());
+        let mut new = page.new.datums.chunks_mut(page.old.width);
+        let mut changes: Vec<Change<'_>> = page.old.rows().map(|old| Change::new(Some(old), new.next())).collect();
+        rules.compute(&mut changes, None, cx).await?;
+        rules.lock(&mut changes, &mut locked, cx).await?;
+        let mut sink = Sink::Page { known: &mut locked.known, sorted: &mut self.entries, is_delete: self.update.is_none() };
+        changes.iter_mut().try_for_each(|change| rules.apply(change, &mut sink, cx))?;
         fk::check_many_early(cx).await
-    }
-
-    fn entries_of(&self, [old, new]: [&[Datum]; 2], indexes: &[bool], cx: &mut ExecContext<'_>) -> Result<[Vec<Entry>; 2]> {
-        Ok([self.writer.entries_after(old, &self.checks, indexes, cx)?, self.writer.entries_after(new, &self.checks, indexes, cx)?])
-    }
-
-    async fn change_unique_keys(&self, change: &PageChange, indexes: &[bool], cx: &mut ExecContext<'_>) -> Result<()> {
-        let rows = change.old.rows().zip(change.new.rows());
-        let entries = rows.map(|(old, new)| self.entries_of([old, new], indexes, cx)).collect::<Result<Vec<_>>>()?;
-        let moved = entries.iter().flat_map(|[before, after]| self.writer.keys_to_learn(before, after)).collect();
-        let mut known = UniqueKeys::default();
-        self.writer.learn(moved, &mut known, cx).await?;
-        let mut changes = entries.into_iter().zip(change.new.rows());
-        changes.try_for_each(|([before, after], new)| self.writer.change(&before, new, after, &mut known, cx))
     }
 
     /// Writes the secondary entries of all pages.

@@ -104,7 +104,7 @@ impl Pages {
         self.batches_due = self.batches_due.saturating_sub(1);
         let Some(scan) = operator.source_scan() else { return Ok(()) };
         while self.batches_due == 0
-            && let Some((span, format)) = scan.take_span(cx)
+            && let Some((span, format)) = scan.take_span()
         {
             if let Some(rest) = self.write_span(span, &format, plan, cx).await? {
                 scan.put_back(rest);
@@ -155,11 +155,12 @@ impl Pages {
         cx.cancel.enter().await;
         let read = cx.txn.read_page(format.request(span, self.writer.page_rows_max));
         let page = match cx.cancel.run(monitor::reading(cx.functions.monitor(), read)).await? {
-            Err(KvError::Program(_)) => return Ok(None),
-            page => page.map_err(kv_error)?,
+            Ok(Some(page)) => page,
+            Ok(None) | Err(KvError::Program(_)) => return Ok(None),
+            Err(error) => return Err(kv_error(error)),
         };
         let filter = scan.filter.as_ref().filter(|_| format.is_unfiltered);
-        Ok(self.writer.change(page.rows, format, filter, plan, cx).ok().flatten().map(|change| (change, page.resume)))
+        Ok(self.writer.change(page.rows, format, filter, plan, cx).await.ok().flatten().map(|change| (change, page.resume)))
     }
 }
 

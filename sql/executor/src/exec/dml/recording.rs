@@ -32,7 +32,7 @@ pub trait TableRecorder: Send + Sync {
 
 impl TableWriter {
     /// Schema changes record nothing of the rows that they rewrite.
-    pub(in crate::exec) fn recorder(&self, cx: &ExecContext<'_>) -> Result<Option<Arc<dyn TableRecorder>>> {
+    pub(super) fn recorder(&self, cx: &ExecContext<'_>) -> Result<Option<Arc<dyn TableRecorder>>> {
         let newest = cx.functions.newer_catalog().unwrap_or(&cx.catalog);
         if cx.state.triggers.is_internal || !markers::are_needed(newest, self.relation.database) {
             return Ok(None);
@@ -51,7 +51,7 @@ impl TableWriter {
     }
 
     /// Call before the row is written. As in PostgreSQL, a move to another partition is a delete and an insert.
-    pub(in crate::exec) fn record(&self, old: Option<&[Datum]>, new: Option<&[Datum]>, cx: &mut ExecContext<'_>) -> Result<()> {
+    pub(super) fn record(&self, old: Option<&[Datum]>, new: Option<&[Datum]>, cx: &mut ExecContext<'_>) -> Result<()> {
         let (Some(recorder), Some(row)) = (self.recorder(cx)?, new.or(old)) else { return Ok(()) };
         let unchanged = match old.zip(new) {
             Some((before, after)) if self.changes_partition(before, after) => {
@@ -65,10 +65,10 @@ impl TableWriter {
         recorder.record(&RowChange { key: self.primary_key(row)?, old, new, unchanged }, cx)
     }
 
-    /// Call before `rows` are deleted.
-    pub(super) fn record_deletes(&self, rows: &[&[Datum]], cx: &mut ExecContext<'_>) -> Result<()> {
-        self.keep_images(rows, cx)?;
-        if self.recorder(cx)?.is_none() { Ok(()) } else { rows.iter().try_for_each(|row| self.record(Some(row), None, cx)) }
+    /// Whether a stream shows the column that names a row's region.
+    pub(super) fn shows_region(&self) -> bool {
+        let column = self.relation.by_row().and_then(|by_row| self.relation.table()?.column(by_row.column));
+        column.is_some_and(|column| !column.hidden)
     }
 
     /// Whether two written versions of a row lie in different partitions.

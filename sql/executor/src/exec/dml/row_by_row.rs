@@ -14,9 +14,10 @@ use smallvec::SmallVec;
 
 use super::changed_keys::ChangedKeys;
 use super::conflict::{Met, Upsert, affected_twice};
-use super::insert::{append_replaced, fill_row, source_ordinals};
+use super::effects::{Driver, RowRules};
+use super::insert::{append_replaced, full_rows, source_ordinals};
 use super::reentry::{calls_volatile, must_be_unchanged, target_of};
-use super::row_writer::{RowWriter, UpdatedBy, is_view};
+use super::row_writer::{RowWriter, is_view};
 use super::writer::TableWriter;
 use super::written_rows::written_later;
 use super::{delete, merge};
@@ -30,6 +31,7 @@ use crate::exec::spill::RowStore;
 use crate::exec::{Operator, sequence, subquery, walk};
 use crate::plan::expr::Expr;
 use crate::plan::node::{Derived, Insert, Merge, MergeAction, MergeClause, Node, OnConflict, Plan, RowChecks};
+use crate::plan::update_lock::UpdatedBy;
 use crate::types::Datum;
 
 /// The part of a writing operator that runs it in a re-entrant statement.
@@ -211,7 +213,7 @@ impl Running {
             self.writer.lock_companions_ahead(batch.rows().collect(), cx).await?;
         }
         let Node::Insert(insert) = &plan.node else { return Ok(Some(batch)) };
-        let rows = new_rows(insert, &batch)?;
+        let rows = full_rows(insert, &source_ordinals(insert)?, &batch)?;
         if insert.conflict.is_none() {
             self.writer.lock_ahead(&rows.rows().collect::<Vec<_>>(), cx).await?;
         }
@@ -281,13 +283,12 @@ impl Running {
         if !self.writer.propose(row, &insert.checks, cx).await? {
             return Ok(false);
         }
-        let upsert = Upsert { writer: &table, insert, conflict };
+        let upsert = Upsert { rules: RowRules::new(&table, &insert.checks, Driver::RowByRow), insert, conflict };
         let mut locked = upsert.lock(std::slice::from_mut(row), true, cx).await?;
         let entries = locked.entries.pop().unwrap_or_default();
         let (update, old) = match upsert.met(row, &entries, &mut locked, cx).await? {
             Met::Nothing => {
-                table.prepare(cx).await?;
-                table.insert(row, entries, &mut locked.known, cx)?;
+                upsert.insert(row, entries, &mut locked, cx).await?;
                 self.writer.inserted(row, &insert.checks, cx).await?;
                 append_replaced(insert, row, None);
                 return Ok(true);
@@ -312,35 +313,18 @@ impl Running {
             None => merge::action_for(merge, None, source, cx).await?,
         };
         let Some(action) = chosen else { return Ok(None) };
+        let Some(mut row) = merge::row_of(merge, action, source, cx).await? else { return Ok(None) };
         let old = &source[..table.columns.len()];
-        let mut row = old.to_vec();
         let is_changed = match action {
-            MergeAction::Nothing | MergeAction::Returning(_) => false,
             MergeAction::Delete => self.writer.delete(old, &merge.checks, cx).await?,
-            MergeAction::Update(values) => {
-                merge::fill(table, values, source, &mut row, cx).await?;
+            MergeAction::Update(_) => {
                 if let Some(writer) = writer.filter(|_| !merge.table.triggers.may_change_rows(TriggerEvent::Update)) {
                     must_be_unchanged(&writer, old, "updated or deleted", cx).await?;
                 }
                 self.writer.update(old, &mut row, UpdatedBy::Merge, &merge.checks, cx).await?
             }
-            MergeAction::Insert(values) => {
-                row.fill(Datum::Null);
-                merge::fill(table, values, source, &mut row, cx).await?;
-                self.writer.insert(&mut row, &merge.checks, cx).await?
-            }
+            _ => self.writer.insert(&mut row, &merge.checks, cx).await?,
         };
         Ok(is_changed.then(|| merge::returned_row(row, action, source)))
     }
-}
-
-/// Rows with all columns of the table, from those of an INSERT's source.
-fn new_rows(insert: &Insert, source: &RowBatch) -> Result<RowBatch> {
-    let (width, ordinals) = (table_of(&insert.table)?.columns.len(), source_ordinals(insert)?);
-    let (mut rows, mut row) = (RowBatch::with_capacity(width, source.len), Vec::new());
-    for values in source.rows() {
-        fill_row(&mut row, width, &ordinals, values);
-        rows.push(&row);
-    }
-    Ok(rows)
 }

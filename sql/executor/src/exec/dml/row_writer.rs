@@ -6,24 +6,24 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use meridian_txn::api::LockStrength;
 
-use super::checks::{check_policies, check_views, check_with_calls, must_stay_in_partition};
+use super::checks::{check_constraints, check_views, must_stay_in_partition};
+use super::effects::{Change, Driver, RowRules};
 use super::key_locks::KeyLocks;
+use super::pipeline::LockedKeys;
 use super::reentry::must_be_unchanged;
-use super::update_locks::UpdateLocks;
-use super::writer::{Entry, TableWriter, UniqueKeys};
+use super::writer::TableWriter;
 use crate::catalog::descriptor::RelationDescriptor;
 use crate::catalog::partition::with_rows;
 use crate::catalog::trigger::Trigger;
 use crate::catalog::trigger::TriggerEvent::{self, Delete, Insert, Update};
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::context::ExecContext;
-use crate::exec::monitor::{TableAccess, count_written};
 use crate::exec::trigger::{Holder, TableTriggers, Verdict};
 use crate::exec::{fk, subquery};
-use crate::plan::node::{INSERT_POLICY, RowChecks, UPDATE_POLICY};
+use crate::plan::node::RowChecks;
+use crate::plan::update_lock::UpdatedBy;
 use crate::types::Datum;
 
 /// Writes the rows of one target of one statement.
@@ -32,19 +32,7 @@ pub(crate) struct RowWriter {
     /// `None` for a view, whose INSTEAD OF triggers take the rows.
     pub table: Option<Arc<TableWriter>>,
     pub triggers: TableTriggers,
-    /// Unique keys or companions that were locked ahead, with their values at that time.
-    locked: UniqueKeys,
-}
-
-/// The statement that updates a row.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum UpdatedBy {
-    /// UPDATE, or a foreign key action.
-    Update,
-    /// MERGE. As in PostgreSQL, a row that it moves to another partition is in the transition tables of DELETE and INSERT.
-    Merge,
-    /// ON CONFLICT DO UPDATE, which cannot move a row to another partition.
-    Conflict,
+    locked: LockedKeys,
 }
 
 /// Whether the relation is a view that stands for a table ([`crate::catalog::trigger::view_as_target`]).
@@ -61,12 +49,12 @@ impl RowWriter {
         cx: &ExecContext<'_>,
     ) -> Result<Self> {
         let triggers = TableTriggers::new(relation, assigned, cx)?;
-        Ok(RowWriter { relation: relation.clone(), table, triggers, locked: UniqueKeys::default() })
+        Ok(RowWriter { relation: relation.clone(), table, triggers, locked: LockedKeys::default() })
     }
 
     /// Locks the unique keys of the next new rows in one round, instead of one round for each row.
     pub(crate) async fn lock_ahead(&mut self, rows: &[&[Datum]], cx: &mut ExecContext<'_>) -> Result<()> {
-        self.locked.clear();
+        self.locked.ahead.clear();
         if rows.len() < 2 {
             return Ok(());
         }
@@ -82,13 +70,13 @@ impl RowWriter {
             let complete = unique.filter(|layout| layout.keys.iter().all(|key| !row[key.ordinal].is_null()));
             keys.extend(complete.filter_map(|layout| layout.key(row).ok()));
         }
-        KeyLocks { writer, strength: LockStrength::NoKeyUpdate, arbiters: &[] }.take(keys, &mut self.locked, cx).await.map(drop)
+        KeyLocks { writer, strength: LockStrength::NoKeyUpdate, arbiters: &[] }.take(keys, &mut self.locked.ahead, cx).await.map(drop)
     }
 
     /// The same for the companions of the rows that are changed next.
     pub(crate) async fn lock_companions_ahead(&mut self, rows: Vec<&[Datum]>, cx: &mut ExecContext<'_>) -> Result<()> {
         if let Some(writer) = &self.table {
-            self.locked = writer.lock_companions(rows, cx).await?;
+            self.locked.ahead = writer.lock_companions(rows, cx).await?;
         }
         Ok(())
     }
@@ -117,10 +105,8 @@ impl RowWriter {
         {
             return Ok(false);
         }
-        if self.table.is_some() {
-            fk::region_key::place_one(&self.relation, (None, row), cx).await?;
-            check_policies(INSERT_POLICY, checks, row, cx).await?;
-            check_with_calls(&self.relation, checks, row, cx).await?;
+        if let Some(writer) = &self.table {
+            RowRules::new(writer, checks, Driver::RowByRow).complete(&mut [Change::insert(row)], cx).await?;
         }
         Ok(true)
     }
@@ -136,28 +122,25 @@ impl RowWriter {
     }
 
     /// The second half of [`Self::insert`].
-    pub(crate) async fn write_new(&mut self, row: &[Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
-        if let Some(writer) = &self.table {
-            let entries = writer.entries_with_calls(row, checks, cx).await?;
-            let keys: Vec<Bytes> = entries.iter().filter(|entry| writer.is_checked(entry)).map(|entry| entry.key.clone()).collect();
-            // Only this transaction can have changed a key since it was locked.
-            let mut known = UniqueKeys::default();
-            for (key, then) in keys.iter().filter_map(|key| self.locked.get_key_value(key)) {
-                known.insert(key.clone(), cx.own_write(key).await?.unwrap_or_else(|| then.clone()));
-            }
-            KeyLocks { writer, strength: LockStrength::NoKeyUpdate, arbiters: &[] }.take(keys, &mut known, cx).await?;
-            writer.prepare(cx).await?;
-            writer.insert(row, entries, &mut known, cx)?;
-        }
+    pub(crate) async fn write_new(&mut self, row: &mut [Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
+        self.store(Change::insert(row), checks, cx).await?;
         self.inserted(row, checks, cx).await
+    }
+
+    /// Writes a complete change. The functions of indexes run first, and nothing runs between the comparison of the row's image and the write.
+    async fn store(&mut self, change: Change<'_>, checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
+        let Some(writer) = &self.table else { return Ok(()) };
+        let (rules, changes) = (RowRules::new(writer, checks, Driver::RowByRow), &mut [change]);
+        rules.compute(changes, None, cx).await?;
+        if let Some(old) = changes[0].old {
+            must_be_unchanged(writer, old, if changes[0].new.is_some() { "updated" } else { "deleted" }, cx).await?;
+        }
+        self.locked.known.clear();
+        rules.store(changes, &mut self.locked, cx).await
     }
 
     /// What follows the entries of a new row.
     pub async fn inserted(&mut self, row: &[Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
-        if let Some(writer) = &self.table {
-            fk::note_insert(&self.relation, row, cx)?;
-            cx.state.written.record(writer, row)?;
-        }
         self.triggers.capture(Insert, None, Some(row), cx)?;
         if let Some(holder) = self.triggers.holder(row.first(), cx)? {
             holder.after_row(Insert, None, Some(row), cx).await?;
@@ -228,6 +211,7 @@ impl RowWriter {
                 }
             }
         }
+        // As in PostgreSQL, a row that MERGE moves to another partition is in the transition tables of DELETE and INSERT.
         if by == UpdatedBy::Merge && self.table.as_ref().is_some_and(|writer| writer.changes_partition(old, new)) {
             self.triggers.capture(Delete, Some(old), None, cx)?;
             self.triggers.capture(Insert, None, Some(new), cx)?;
@@ -264,11 +248,9 @@ impl RowWriter {
         Ok(arrives)
     }
 
-    async fn write_change(&self, old: &[Datum], new: &mut [Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
+    async fn write_change(&mut self, old: &[Datum], new: &mut [Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
         let Some(writer) = &self.table else { return Ok(()) };
-        fk::region_key::place_one(&self.relation, (Some(old), new), cx).await?;
-        check_policies(UPDATE_POLICY, checks, new, cx).await?;
-        check_with_calls(&self.relation, checks, new, cx).await?;
+        RowRules::new(writer, checks, Driver::RowByRow).complete(&mut [Change::update(old, new)], cx).await?;
         let old = &mut Cow::Borrowed(old);
         // A row that moves takes its values along.
         if cx.state.written.large.has_placeholders
@@ -276,19 +258,7 @@ impl RowWriter {
         {
             Box::pin(self.load_values(old, new, cx)).await?;
         }
-        let (mut before, after) = (writer.entries_with_calls(old, checks, cx).await?, writer.entries_with_calls(new, checks, cx).await?);
-        must_be_unchanged(writer, old, "updated", cx).await?;
-        if writer.has_companions() {
-            Box::pin(writer.use_stored_entries(vec![&mut before], &self.locked, cx)).await?;
-        }
-        lock_for_key_change(writer, &before, &after, cx).await?;
-        let mut known = UniqueKeys::default();
-        writer.learn(writer.keys_to_learn(&before, &after), &mut known, cx).await?;
-        writer.prepare(cx).await?;
-        writer.update((old, &before), (new, after), &mut known, cx)?;
-        cx.state.written.record(writer, old)?;
-        cx.state.written.record(writer, new)?;
-        fk::note_update(&self.relation, old, new, cx)
+        self.store(Change::update(old, new), checks, cx).await
     }
 
     /// Deletes the locked row `old`. `false`: a trigger has skipped it.
@@ -308,33 +278,13 @@ impl RowWriter {
         Ok(true)
     }
 
-    async fn remove(&self, old: &[Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
-        let Some(writer) = &self.table else { return Ok(()) };
-        let (mut entries, old) = (writer.entries_with_calls(old, checks, cx).await?, &mut Cow::Borrowed(old));
-        if writer.needs_deleted_values(cx) {
+    async fn remove(&mut self, old: &[Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
+        let old = &mut Cow::Borrowed(old);
+        if self.table.as_ref().is_some_and(|writer| writer.needs_deleted_values(cx)) {
             Box::pin(self.load_values(old, &mut [], cx)).await?;
         }
-        must_be_unchanged(writer, old, "deleted", cx).await?;
-        if writer.has_companions() {
-            Box::pin(writer.use_stored_entries(vec![&mut entries], &self.locked, cx)).await?;
-        }
-        lock_for_key_change(writer, &entries, &[], cx).await?;
-        let mut known = UniqueKeys::default();
-        writer.learn(writer.keys_to_learn(&entries, &[]), &mut known, cx).await?;
-        cx.spill_writes().await?;
-        writer.record_deletes(&[old], cx)?;
-        entries.iter().try_for_each(|entry| writer.remove_entry(entry, &mut known, cx))?;
-        count_written(self.relation.id, TableAccess::Delete, 1, cx);
-        cx.state.written.record(writer, old)?;
-        fk::note_delete(&self.relation, old, cx)
+        self.store(Change::delete(old), checks, cx).await
     }
-}
-
-/// Locks a row `FOR UPDATE` if it gives up a unique key. Any table needs this here, because a trigger may set other columns than the statement.
-async fn lock_for_key_change(writer: &TableWriter, before: &[Entry], after: &[Entry], cx: &mut ExecContext<'_>) -> Result<()> {
-    let mut locks = UpdateLocks::default();
-    locks.add(writer, before, after)?;
-    locks.take(writer, cx).await
 }
 
 /// Fails if the BEFORE INSERT triggers of a partition, `last` the last of them, have moved the row out of it.
@@ -347,7 +297,7 @@ async fn must_stay_in(holder: &Holder, last: &Trigger, row: &mut [Datum], checks
     }
     if last.parent.is_none() {
         let partition = with_rows(&cx.catalog, partition);
-        return check_with_calls(&partition, checks, row, cx).await;
+        return check_constraints(&partition, checks, row, cx).await;
     }
     let schema = cx.catalog.schemas.get(&partition.schema).map_or("", |schema| &schema.name);
     Err(SqlError::new(

@@ -2,7 +2,6 @@
 
 use meridian_storage::Key;
 
-use super::writer::{ByKey, Entry};
 use crate::error::Result;
 use crate::exec::backfill::sorted::EntrySorter;
 use crate::exec::context::{ExecContext, kv_error};
@@ -15,7 +14,7 @@ const BATCH_BYTES: usize = 1 << 20;
 const PUT: u8 = 1;
 
 /// One sorter for each layout.
-pub(super) struct SortedWrites(Vec<EntrySorter>);
+pub(crate) struct SortedWrites(Vec<EntrySorter>);
 
 impl SortedWrites {
     pub fn new(layouts: &[IndexLayout], cx: &ExecContext<'_>) -> Self {
@@ -34,16 +33,6 @@ impl SortedWrites {
             }
             Ok(key_end)
         })
-    }
-
-    /// The writes that turn the entries `before` of one row into those `after`.
-    pub(crate) fn push_difference(&mut self, before: &[Entry], after: &[Entry]) -> Result<()> {
-        let (old, new) = (ByKey::new(before), ByKey::new(after));
-        for entry in before.iter().filter(|entry| new.get(&entry.key).is_none()) {
-            self.push(entry.layout, &entry.key, None)?;
-        }
-        let mut changed = after.iter().filter(|entry| old.get(&entry.key).is_none_or(|old| old.value != entry.value));
-        changed.try_for_each(|entry| self.push(entry.layout, &entry.key, Some(&entry.value)))
     }
 
     pub async fn write(self, cx: &mut ExecContext<'_>) -> Result<()> {

@@ -2,7 +2,7 @@
 
 use meridian_storage::Key;
 
-use super::writer::{Entry, TableWriter};
+use super::writer::TableWriter;
 use crate::catalog::colocation::ordinary_key;
 use crate::catalog::replication::{is_publishable, markers};
 use crate::error::Result;
@@ -24,17 +24,16 @@ impl TableWriter {
         markers::are_needed(&cx.catalog, self.relation.database) && is_publishable(&cx.catalog, &self.relation)
     }
 
-    /// Call before a row is inserted at `key`, where the transaction may have removed another.
+    /// Call after `Txn::mark_if_replaced` for a row that is inserted at `key`.
     pub(super) fn mark_insert(&self, key: &Key, cx: &mut ExecContext<'_>) -> Result<()> {
-        cx.txn.mark_if_replaced(key).map_err(kv_error)?;
         if self.needs_markers(cx) && cx.txn.own_write(&markers::of_replacement(key)).is_some() {
             mark_event(key, markers::INSERTED, &[], cx)?;
         }
         Ok(())
     }
 
-    /// Call before the row of `old` gets the key of `row`. As in PostgreSQL, a move to another partition is a delete and an insert for a stream.
-    pub(super) fn mark_key_change(&self, old: &Entry, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
+    /// Call before the row `old` leaves `key` for that of `row`. As in PostgreSQL, a move to another partition is a delete and an insert for a stream.
+    pub(super) fn mark_key_change(&self, key: &Key, old: &[Datum], row: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
         if let Some(monitor) = cx.functions.monitor() {
             monitor.note_new_key(self.relation.id);
         }
@@ -46,12 +45,12 @@ impl TableWriter {
         if let Some(number) = primary.keys.first().filter(|_| self.relation.partitioned.is_some()) {
             number.encode(&row[number.ordinal], &mut partition)?;
         }
-        let (gone, come) = match ordinary_key(&old.key).starts_with(&partition) {
+        let (gone, come) = match ordinary_key(key).starts_with(&partition) {
             true => (markers::KEY_LEFT, markers::KEY_TAKEN),
             false => (markers::DELETED, markers::INSERTED),
         };
-        let image: &[u8] = if self.keeps_images(cx) && may_have_written(&old.key, cx) { &old.value } else { &[] };
-        mark_event(&old.key, gone, image, cx)?;
+        let image = (self.keeps_images(cx) && may_have_written(key, cx)).then(|| primary.value(old));
+        mark_event(key, gone, &image.unwrap_or_default(), cx)?;
         mark_event(&primary.key(row)?, come, &[], cx)
     }
 
@@ -60,17 +59,12 @@ impl TableWriter {
         self.needs_markers(cx) && cx.functions.monitor().is_some_and(|monitor| monitor.has_new_keys(self.relation.id))
     }
 
-    /// Call before `rows` are deleted. A row that this transaction has put at its key leaves no version, so a stream needs its image.
-    pub(super) fn keep_images(&self, rows: &[&[Datum]], cx: &mut ExecContext<'_>) -> Result<()> {
+    /// Call before `row` is deleted. A row that this transaction has put at its key leaves no version, so a stream needs its image.
+    pub(super) fn keep_image(&self, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
         if !self.keeps_images(cx) {
             return Ok(());
         }
-        for row in rows {
-            let key = self.primary_key(row)?;
-            if may_have_written(&key, cx) {
-                mark_event(&key, markers::DELETED, &self.layouts[0].value(row), cx)?;
-            }
-        }
-        Ok(())
+        let key = self.primary_key(row)?;
+        if may_have_written(&key, cx) { mark_event(&key, markers::DELETED, &self.layouts[0].value(row), cx) } else { Ok(()) }
     }
 }

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use async_trait::async_trait;
 
 use super::changed_keys::ChangedKeys;
-use super::checks::{check_constraints, check_views, has_view_checks};
+use super::checks::{check_views, has_view_checks};
+use super::effects::{Change, Driver, RowRules};
 use super::row_by_row::RowByRow;
-use super::update_locks::UpdateLocks;
-use super::writer::{Entry, TableWriter, UniqueKeys};
+use super::writer::TableWriter;
 use crate::error::{Result, SqlError};
 use crate::exec::batch::RowBatch;
 use crate::exec::context::{ExecContext, table_of};
@@ -71,20 +71,12 @@ impl Writing {
         self.unused.clone().filter(|_| !self.writer.records_old_values(cx))
     }
 
-    /// Completes and checks the new version of a row. Returns the index entries that may change, before and after.
-    fn entries(&self, update: &Update, old: &[Datum], new: &mut [Datum], cx: &mut ExecContext<'_>) -> Result<(Vec<Entry>, Vec<Entry>)> {
-        check_constraints(&update.table, &update.checks, new, cx)?;
-        let before = match self.moves && self.writer.keeps_images(cx) {
-            // These have the row's value.
-            true => self.writer.entries_after(old, &update.checks, &self.touched, cx)?,
-            false => self.writer.entries_before(old, &update.checks, &self.touched, cx)?,
-        };
-        Ok((before, self.writer.entries_after(new, &update.checks, &self.touched, cx)?))
+    fn rules<'a>(&'a self, update: &'a Update) -> RowRules<'a> {
+        RowRules { indexes: Some(&self.touched), ..RowRules::new(&self.writer, &update.checks, Driver::Batches) }
     }
 
     /// Updates the only row of a statement whose assignments have no subquery. Returns the row that RETURNING sees.
     pub(crate) async fn update_row(&self, update: &Update, source: Vec<Datum>, cx: &mut ExecContext<'_>) -> Result<Vec<Datum>> {
-        self.writer.prepare(cx).await?;
         let (width, mut written) = (self.writer.reader.width, source.clone());
         let (old, new) = (&source[..width], &mut written[..width]);
         {
@@ -93,24 +85,7 @@ impl Writing {
                 new[*ordinal] = eval(value, &source, &mut cx)?;
             }
         }
-        fk::region_key::place_one(&update.table, (Some(old), new), cx).await?;
-        let ((mut before, after), mut known) = (self.entries(update, old, new, cx)?, UniqueKeys::default());
-        if self.writer.has_companions() {
-            Box::pin(self.writer.use_stored_entries(vec![&mut before], &UniqueKeys::default(), cx)).await?;
-        }
-        let mut locks = UpdateLocks::default();
-        if self.writer.is_referenced() {
-            locks.add(&self.writer, &before, &after)?;
-        }
-        if !locks.is_empty() {
-            Box::pin(locks.take(&self.writer, cx)).await?;
-        }
-        let moved = self.writer.keys_to_learn(&before, &after);
-        if !moved.is_empty() {
-            Box::pin(self.writer.learn(moved, &mut known, cx)).await?;
-        }
-        self.writer.update((old, &before), (new, after), &mut known, cx)?;
-        fk::note_update(&update.table, old, new, cx)?;
+        self.rules(update).write(&mut [Change::update(old, new)], cx).await?;
         cx.state.affected += 1;
         Ok(written)
     }
@@ -132,15 +107,6 @@ pub(super) fn not_yet_written(writer: &TableWriter, width: usize, batch: &RowBat
         return Ok(None);
     }
     batch.rows().map(|row| Ok(!cx.state.written.contains_row(writer, &row[..width])?)).collect::<Result<_>>().map(Some)
-}
-
-/// A row with new values in these places.
-fn assigned(old: &[Datum], ordinals: &[usize], values: &[Datum]) -> Vec<Datum> {
-    let mut new = old.to_vec();
-    for (ordinal, value) in ordinals.iter().zip(values) {
-        new[*ordinal] = value.clone();
-    }
-    new
 }
 
 impl UpdateOperator {
@@ -179,7 +145,6 @@ impl UpdateOperator {
         cx.state.written.large.unused = None;
         let Some(mut batch) = batch? else { return Ok(None) };
         cx.cancel.go_on().await?;
-        writer.prepare(cx).await?;
         if !is_rest {
             self.changed.remove_changed(writer, &mut batch, self.may_repeat, cx).await?;
         }
@@ -206,52 +171,23 @@ impl Operator for UpdateOperator {
         let Writing { writer, ordinals, moves, .. } = &*writing;
         let Some((batch, values)) = self.next_rows(update, &writing, cx).await? else { return Ok(None) };
         let width = writer.reader.width;
+        // The new rows, with the other columns of the source.
+        let mut returned = batch.clone();
         let mut changes = Vec::with_capacity(batch.len);
-        let (mut moved, mut locks) = (Vec::new(), UpdateLocks::default());
-        let mut rows: Vec<Vec<Datum>> =
-            batch.rows().zip(values.rows()).map(|(old, values)| assigned(&old[..width], ordinals, values)).collect();
-        if update.table.region_key().is_some() {
-            let both = batch.rows().zip(&mut rows).map(|(old, new)| (Some(&old[..width]), &mut new[..])).collect();
-            Box::pin(fk::region_key::place(&update.table, both, cx)).await?;
+        for ((old, new), values) in batch.rows().zip(returned.datums.chunks_mut(batch.width)).zip(values.rows()) {
+            ordinals.iter().zip(values).for_each(|(ordinal, value)| new[*ordinal] = value.clone());
+            changes.push(Change::update(&old[..width], &mut new[..width]));
         }
-        for (source, mut new) in batch.rows().zip(rows) {
-            let old = &source[..width];
-            let (before, after) = writing.entries(update, old, &mut new, cx)?;
-            // The first entry is the row itself.
-            if let (true, Some(old), Some(new)) = (moves, before.first(), after.first())
-                && old.key != new.key
-            {
-                self.changed.insert(new.key.clone());
-            }
-            changes.push((before, new, after));
-        }
-        if writer.has_companions() {
-            let old = changes.iter_mut().map(|(before, ..)| before).collect();
-            Box::pin(writer.use_stored_entries(old, &UniqueKeys::default(), cx)).await?;
-        }
-        for (before, _, after) in &changes {
-            moved.extend(writer.keys_to_learn(before, after));
-            if writer.is_referenced() {
-                locks.add(writer, before, after)?;
+        writing.rules(update).write(&mut changes, cx).await?;
+        for (old, new) in batch.rows().zip(returned.rows()).filter(|_| *moves) {
+            let key = writer.primary_key(&new[..width])?;
+            if key != writer.primary_key(&old[..width])? {
+                self.changed.insert(key);
             }
         }
-        locks.take(writer, cx).await?;
-        let mut known = UniqueKeys::default();
-        writer.learn(moved, &mut known, cx).await?;
-        let mut returned = RowBatch::new(batch.width);
-        let checks_views = has_view_checks(&update.checks);
-        for (source, (before, new, after)) in batch.rows().zip(changes) {
-            writer.update((&source[..width], &before), (&new, after), &mut known, cx)?;
-            fk::note_update(&update.table, &source[..width], &new, cx)?;
-            cx.state.written.record(writer, &source[..width])?;
-            cx.state.written.record(writer, &new)?;
-            cx.state.affected += 1;
-            if update.returning.is_some() || checks_views {
-                returned.push_owned(new.into_iter().chain(source[width..].iter().cloned()));
-            }
-        }
+        cx.state.affected += batch.len as u64;
         fk::check_many_early(cx).await?;
-        if checks_views {
+        if has_view_checks(&update.checks) {
             for at in 0..returned.len {
                 check_views(&update.table, &update.checks, &returned.row(at)[..width], cx).await?;
             }

@@ -1,30 +1,23 @@
-//! Index entries of one table: which a row has, whether they may be there, writing and removing them.
+//! What the writers of one table know of it and of its indexes. [`super::effects`] has the rules that use it.
 
-use std::borrow::Cow;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use meridian_clock::controls::Control;
 use meridian_clock::thresholds::LINEAR_KNOWN_KEYS;
-use meridian_txn::api::{ChangedSince, Columns, Expect, Get, Got, LockStrength};
+use meridian_txn::api::{ChangedSince, Columns, Get, Got, LockStrength};
 use rustc_hash::FxHashMap;
 
 use super::describe::unique_violation;
-use super::index_calls::computes_with_calls;
 use super::key_locks::KeyLocks;
 use super::key_owners;
 use crate::catalog::descriptor::{IndexDescriptor, IndexKey, IndexState, RelationDescriptor};
 use crate::error::{Result, SqlError};
-use crate::exec::context::{ExecContext, kv_error, table_of};
-use crate::exec::eval::{eval, eval_bool};
-use crate::exec::monitor::{TableAccess, count_written};
+use crate::exec::context::{ExecContext, table_of};
 use crate::exec::scan::layout::{EntryReader, IndexLayout, index_of};
-use crate::exec::{large_values, transaction_id};
+use crate::exec::transaction_id;
 use crate::plan::node::RowChecks;
 use crate::types::Datum;
-
-/// Room for most keys.
-const KEY_BYTES_EXPECTED: usize = 128;
 
 /// Writes rows of one table.
 pub struct TableWriter {
@@ -36,8 +29,8 @@ pub struct TableWriter {
     pub reader: EntryReader,
     /// The primary key is generated and cannot collide.
     pub hidden_key: bool,
-    /// Places of the columns that stand for expressions in indexes: rows are stored without them.
-    expressions: Vec<usize>,
+    /// The place of each index among the layouts, with that of each column that stands for one of its expressions. Rows are stored without them.
+    pub(super) expressions: Vec<(usize, usize)>,
     /// Places among the layouts of the unique indexes that are still being built.
     building: Vec<usize>,
     /// Places among the layouts of the indexes that have companions.
@@ -84,74 +77,8 @@ impl<'e> ByKey<'e> {
     }
 }
 
-/// Entries of one index, in one piece of memory: for loads, where two allocations an entry would be most of its cost.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Pack {
-    bytes: Bytes,
-    /// Where each key and each value ends.
-    ends: Vec<(usize, usize)>,
-}
-
-/// A [`Pack`] that still grows.
-#[derive(Debug, Default)]
-pub(crate) struct PackWriter {
-    bytes: Vec<u8>,
-    ends: Vec<(usize, usize)>,
-}
-
-impl PackWriter {
-    /// Bytes of all entries.
-    pub fn size(&self) -> usize {
-        self.bytes.len()
-    }
-
-    /// Takes all entries out, and passes each key and value to `take`.
-    pub(in crate::exec) fn drain(&mut self, mut take: impl FnMut(&[u8], &[u8]) -> Result<()>) -> Result<()> {
-        let mut start = 0;
-        for (key_end, end) in self.ends.drain(..) {
-            take(&self.bytes[start..key_end], &self.bytes[key_end..end])?;
-            start = end;
-        }
-        self.bytes.clear();
-        Ok(())
-    }
-
-    pub(in crate::exec) fn push(&mut self, key: &[u8], value: &[u8]) {
-        self.bytes.extend_from_slice(key);
-        self.bytes.extend_from_slice(value);
-        self.ends.push((self.bytes.len() - value.len(), self.bytes.len()));
-    }
-
-    /// What was written; the next one will take about as much.
-    pub fn finish(&mut self) -> Pack {
-        let (bytes, entries) = (self.bytes.len(), self.ends.len());
-        let ends = std::mem::replace(&mut self.ends, Vec::with_capacity(entries));
-        Pack { bytes: std::mem::replace(&mut self.bytes, Vec::with_capacity(bytes + bytes / 8)).into(), ends }
-    }
-}
-
-impl Pack {
-    /// Key and value of each entry, in the order in which they were written.
-    pub fn entries(&self) -> impl DoubleEndedIterator<Item = (Bytes, Bytes)> + ExactSizeIterator {
-        (0..self.ends.len()).map(|n| {
-            let start = if n == 0 { 0 } else { self.ends[n - 1].1 };
-            let (key_end, end) = self.ends[n];
-            (self.bytes.slice(start..key_end), self.bytes.slice(key_end..end))
-        })
-    }
-}
-
 /// Unique keys that rows of a batch move to, with their present values: read under lock, then kept up to date.
 pub(crate) type UniqueKeys = FxHashMap<Bytes, Option<Bytes>>;
-
-/// Keeps `known` up to date. Of keys that no row moves to nobody asks.
-fn becomes(known: &mut UniqueKeys, key: &Bytes, value: Option<&Bytes>) {
-    if !known.is_empty()
-        && let Some(present) = known.get_mut(key)
-    {
-        *present = value.cloned();
-    }
-}
 
 impl TableWriter {
     /// For a table.
@@ -162,8 +89,10 @@ impl TableWriter {
         let reader = layouts[0].reader(table, &all)?;
         let is_hidden = |key: &IndexKey| table.column(key.column).is_some_and(|column| column.hidden);
         let hidden_key = table.primary.keys.iter().all(is_hidden) || layouts[0].has_buckets() && table.primary.constraint.is_none();
-        let expressions =
-            (0..table.columns.len()).filter(|at| table.columns[*at].index_expression && table.computes(&table.columns[*at])).collect();
+        let mut expressions = Vec::new();
+        for (ordinal, column) in table.columns.iter().enumerate().filter(|(_, column)| column.index_expression && table.computes(column)) {
+            expressions.extend((0..layouts.len()).filter(|at| layouts[*at].holds(column.id)).map(|at| (at, ordinal)));
+        }
         let is_building = |index: &IndexDescriptor| index.unique && index.state != IndexState::Public && !Control::IndexEntryOwner.is_off();
         let building = table.kept_indexes().enumerate().filter(|(_, index)| is_building(index)).map(|(at, _)| at).collect();
         let companions = table.kept_indexes().enumerate().filter(|(_, index)| index.companion.is_some()).map(|(at, _)| at).collect();
@@ -188,41 +117,14 @@ impl TableWriter {
         if self.records_xmin { transaction_id::current(cx).await.map(drop) } else { Ok(()) }
     }
 
-    /// The value of an entry as it is stored.
-    pub(crate) fn stored_value(&self, layout: usize, value: Bytes, cx: &ExecContext<'_>) -> Result<Bytes> {
-        if layout != 0 || !self.records_xmin {
-            return Ok(value);
-        }
-        let mut row = Vec::from(value);
-        self.append_xmin(&mut row, cx)?;
-        Ok(row.into())
-    }
-
     /// Completes the value of a primary entry.
-    pub(super) fn append_xmin(&self, row: &mut Vec<u8>, cx: &ExecContext<'_>) -> Result<()> {
-        if self.records_xmin { transaction_id::append_xmin(row, 0, cx) } else { Ok(()) }
-    }
-
-    /// [`Self::stored_value`] of an entry that is about to be written. The large values of a row are written now.
-    pub(super) fn value_to_write(&self, layout: usize, key: &Bytes, value: Bytes, is_new: bool, cx: &mut ExecContext<'_>) -> Result<Bytes> {
-        let value = if layout == 0 { large_values::store(key, value, is_new, &self.large_columns, cx)? } else { value };
-        self.stored_value(layout, value, cx)
-    }
-
-    /// A row with its expressions computed: one that was read has none.
-    pub(crate) fn with_expressions<'r>(&self, row: &'r [Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<Cow<'r, [Datum]>> {
-        let mut row = Cow::Borrowed(row);
-        for at in &self.expressions {
-            if !matches!(row[*at], Datum::Null) {
-                continue;
-            }
-            let Some((_, expr)) = checks.generated.iter().find(|(ordinal, _)| ordinal == at) else {
-                return Err(SqlError::internal("an index expression is not bound"));
-            };
-            let value = eval(expr, &row, &mut cx.eval())?;
-            row.to_mut()[*at] = value;
+    pub(super) fn with_xmin(&self, row: Bytes, cx: &ExecContext<'_>) -> Result<Bytes> {
+        if !self.records_xmin {
+            return Ok(row);
         }
-        Ok(row)
+        let mut row = row.to_vec();
+        transaction_id::append_xmin(&mut row, cx)?;
+        Ok(row.into())
     }
 
     /// The primary key of a row.
@@ -235,69 +137,6 @@ impl TableWriter {
         entry.unique && !(entry.layout == 0 && self.hidden_key)
     }
 
-    /// The entries a row has: all indexes whose predicate it satisfies, the primary first.
-    pub(crate) fn entries(&self, row: &[Datum], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<Vec<Entry>> {
-        self.entries_where(row, checks, |_| true, true, cx)
-    }
-
-    /// Appends the entries of a new row to the packs of their indexes. One more pack, if there is one, takes the chunks of large values.
-    pub(crate) fn pack(&self, row: &[Datum], checks: &RowChecks, packs: &mut [PackWriter], cx: &mut ExecContext<'_>) -> Result<()> {
-        self.record(None, Some(row), cx)?;
-        let (packs, chunks) = packs.split_at_mut(self.layouts.len().min(packs.len()));
-        for (layout, pack) in self.layouts.iter().zip(packs) {
-            if let Some((_, predicate)) = checks.predicates.iter().find(|(id, _)| *id == layout.id)
-                && !eval_bool(predicate, row, &mut cx.eval())?
-            {
-                continue;
-            }
-            if !layout.terms.is_empty() {
-                for key in layout.term_keys(row)? {
-                    pack.bytes.extend_from_slice(&key);
-                    pack.ends.push((pack.bytes.len(), pack.bytes.len()));
-                }
-                continue;
-            }
-            let start = pack.bytes.len();
-            layout.put_key(row, &mut pack.bytes)?;
-            let key_end = pack.bytes.len();
-            layout.put_value(row, &mut pack.bytes);
-            if let Some(chunks) = chunks.first_mut().filter(|_| layout.primary)
-                && let Some(split) = large_values::split_new_row(&pack.bytes[start..key_end], &pack.bytes[key_end..], &self.large_columns)?
-            {
-                pack.bytes.splice(key_end.., split.row);
-                split.chunks.iter().for_each(|(key, chunk)| chunks.push(key, chunk));
-            }
-            if self.records_xmin && layout.primary {
-                transaction_id::append_xmin(&mut pack.bytes, key_end, cx)?;
-            }
-            pack.ends.push((key_end, pack.bytes.len()));
-        }
-        Ok(())
-    }
-
-    /// Those entries of a row before an update that the update may change ([`TableWriter::touched`]). The primary value is left out, since it is always written
-    /// anew.
-    pub(crate) fn entries_before(
-        &self,
-        row: &[Datum],
-        checks: &RowChecks,
-        touched: &[bool],
-        cx: &mut ExecContext<'_>,
-    ) -> Result<Vec<Entry>> {
-        self.entries_where(row, checks, |at| touched[at], false, cx)
-    }
-
-    /// The same after the update.
-    pub(crate) fn entries_after(
-        &self,
-        row: &[Datum],
-        checks: &RowChecks,
-        touched: &[bool],
-        cx: &mut ExecContext<'_>,
-    ) -> Result<Vec<Entry>> {
-        self.entries_where(row, checks, |at| touched[at], true, cx)
-    }
-
     /// By layout, whether an update of the columns at `ordinals` may change its entries. The primary ones always.
     pub(crate) fn touched(&self, ordinals: &[usize], checks: &RowChecks) -> Result<Vec<bool>> {
         let columns = &table_of(&self.relation)?.columns;
@@ -307,41 +146,6 @@ impl TableWriter {
             l.primary || self.companions.contains(&at) || conditional(l) || changed().any(|column| l.holds(column))
         };
         Ok(self.layouts.iter().enumerate().map(is_touched).collect())
-    }
-
-    fn entries_where(
-        &self,
-        row: &[Datum],
-        checks: &RowChecks,
-        wanted: impl Fn(usize) -> bool,
-        primary_value: bool,
-        cx: &mut ExecContext<'_>,
-    ) -> Result<Vec<Entry>> {
-        let row = self.with_expressions(row, checks, cx)?;
-        let mut entries = Vec::with_capacity(self.layouts.len());
-        for (at, layout) in self.layouts.iter().enumerate().filter(|(at, _)| wanted(*at)) {
-            if let Some((_, predicate)) = checks.predicates.iter().find(|(id, _)| *id == layout.id)
-                && !eval_bool(predicate, &row, &mut cx.eval())?
-            {
-                continue;
-            }
-            self.put_entries(at, &row, primary_value, &mut entries)?;
-        }
-        self.add_companions(&mut entries)?;
-        Ok(entries)
-    }
-
-    /// Appends the entries that a row, with its expressions computed, has in one index. `primary_value`: with the row itself in the primary one.
-    pub(crate) fn put_entries(&self, at: usize, row: &[Datum], primary_value: bool, entries: &mut Vec<Entry>) -> Result<()> {
-        let layout = &self.layouts[at];
-        if !layout.terms.is_empty() {
-            let entry = |key| Entry { layout: at, key, value: Bytes::new(), unique: false };
-            entries.extend(layout.term_keys(row)?.into_iter().map(entry));
-            return Ok(());
-        }
-        let value = if layout.primary && !primary_value { Bytes::new() } else { layout.value(row) };
-        entries.push(Entry { layout: at, key: layout.key(row)?, value, unique: layout.is_arbiter(row) });
-        Ok(())
     }
 
     /// Notes which of `keys` are taken, without a lock. It leaves out those whose rows other transactions are changing or have changed.
@@ -387,41 +191,9 @@ impl TableWriter {
         }
     }
 
-    /// Writes the entries of a new row whose unique keys are in `known` and must be free there.
-    pub(crate) fn insert(&self, row: &[Datum], entries: Vec<Entry>, known: &mut UniqueKeys, cx: &mut ExecContext<'_>) -> Result<()> {
-        for entry in entries.iter().filter(|e| e.unique) {
-            if matches!(known.get(&entry.key), Some(Some(_))) {
-                return Err(self.violation(entry, row, cx));
-            }
-        }
-        count_written(self.relation.id, TableAccess::Insert, 1, cx);
-        self.record(None, Some(row), cx)?;
-        for entry in entries {
-            if entry.layout == 0 {
-                self.mark_insert(&entry.key, cx)?;
-            }
-            becomes(known, &entry.key, Some(&entry.value));
-            let value = self.value_to_write(entry.layout, &entry.key, entry.value, true, cx)?;
-            cx.put(entry.key, value, Expect::AsRead)?;
-        }
-        Ok(())
-    }
-
     /// Whether a foreign key refers to the table.
     pub(super) fn is_referenced(&self) -> bool {
         self.relation.table().is_some_and(|table| !table.referenced_by.is_empty())
-    }
-
-    /// The unique keys that changing `old` into `new` moves to.
-    pub(crate) fn moved_keys(old: &[Entry], new: &[Entry]) -> Vec<Bytes> {
-        new.iter().filter(|n| n.unique && !old.iter().any(|o| o.layout == n.layout && o.key == n.key)).map(|n| n.key.clone()).collect()
-    }
-
-    /// The keys that [`TableWriter::change`] needs in `known`: those moved to, and those that the row gives up or overwrites in an index that is being built.
-    pub(crate) fn keys_to_learn(&self, old: &[Entry], new: &[Entry]) -> Vec<Bytes> {
-        let mut keys = Self::moved_keys(old, new);
-        keys.extend(old.iter().filter(|entry| self.is_building(entry) && !new.contains(entry)).map(|entry| entry.key.clone()));
-        keys
     }
 
     /// Whether a unique index is being built.
@@ -429,150 +201,13 @@ impl TableWriter {
         !self.building.is_empty()
     }
 
-    fn is_building(&self, entry: &Entry) -> bool {
+    pub(super) fn is_building(&self, entry: &Entry) -> bool {
         entry.unique && self.building.contains(&entry.layout)
     }
 
     /// F2: whether the key of a row's entry holds the entry of another row. That can be so only until the index has been built: the value names the row.
-    fn is_of_another_row(&self, entry: &Entry, known: &UniqueKeys) -> bool {
+    pub(super) fn is_of_another_row(&self, entry: &Entry, known: &UniqueKeys) -> bool {
         self.is_building(entry) && matches!(known.get(&entry.key), Some(Some(value)) if *value != entry.value)
-    }
-
-    /// [`TableWriter::change`] of a row, which is also recorded for change streams.
-    pub(in crate::exec) fn update(
-        &self,
-        (old, before): (&[Datum], &[Entry]),
-        (new, after): (&[Datum], Vec<Entry>),
-        known: &mut UniqueKeys,
-        cx: &mut ExecContext<'_>,
-    ) -> Result<()> {
-        self.record(Some(old), Some(new), cx)?;
-        self.change(before, new, after, known, cx)
-    }
-
-    /// Writes the difference between two versions of a row. [`TableWriter::keys_to_learn`] are in `known`.
-    pub(crate) fn change(
-        &self,
-        old: &[Entry],
-        row: &[Datum],
-        new: Vec<Entry>,
-        known: &mut UniqueKeys,
-        cx: &mut ExecContext<'_>,
-    ) -> Result<()> {
-        for entry in new.iter().filter(|e| e.unique) {
-            let stays = old.iter().any(|o| o.key == entry.key && (o.value == entry.value || !self.is_of_another_row(o, known)));
-            if let (false, Some(Some(stored))) = (stays, known.get(&entry.key))
-                && !self.is_unlisted_entry_of(old, entry, stored)?
-            {
-                return Err(self.violation(entry, row, cx));
-            }
-        }
-        count_written(self.relation.id, TableAccess::Update, 1, cx);
-        let after = ByKey::new(&new);
-        for entry in old.iter().filter(|entry| after.get(&entry.key).is_none()) {
-            if entry.layout == 0 {
-                self.mark_key_change(entry, row, cx)?;
-            }
-            self.remove_entry(entry, known, cx)?;
-            if entry.layout == 0 {
-                cx.txn.mark_moved(&entry.key).map_err(kv_error)?;
-            }
-        }
-        let before = ByKey::new(old);
-        for entry in new {
-            let same = before.get(&entry.key).is_some_and(|old| old.value == entry.value);
-            // The primary row is written even if nothing in it changed: an UPDATE writes what it locked.
-            if same && entry.layout != 0 {
-                continue;
-            }
-            let is_new = entry.layout == 0 && before.get(&entry.key).is_none();
-            if is_new {
-                cx.txn.mark_if_replaced(&entry.key).map_err(kv_error)?;
-            }
-            becomes(known, &entry.key, Some(&entry.value));
-            let value = self.value_to_write(entry.layout, &entry.key, entry.value, is_new, cx)?;
-            cx.put(entry.key, value, Expect::AsRead)?;
-        }
-        Ok(())
-    }
-
-    /// Removes an entry of a row. If its index is being built, its key is in `known`.
-    pub(crate) fn remove_entry(&self, entry: &Entry, known: &mut UniqueKeys, cx: &mut ExecContext<'_>) -> Result<()> {
-        if self.is_of_another_row(entry, known) {
-            return Ok(());
-        }
-        becomes(known, &entry.key, None);
-        cx.delete(entry.key.clone())
-    }
-
-    /// Deletes rows with their entries.
-    pub(crate) async fn delete_rows(&self, rows: &[&[Datum]], checks: &RowChecks, cx: &mut ExecContext<'_>) -> Result<()> {
-        count_written(self.relation.id, TableAccess::Delete, rows.len(), cx);
-        cx.spill_writes().await?;
-        self.record_deletes(rows, cx)?;
-        if self.building.is_empty() && !computes_with_calls(checks) && !self.has_companions() {
-            return self.remove_rows(rows.iter().copied(), checks, cx);
-        }
-        let (mut by_row, mut known) = (Vec::with_capacity(rows.len()), UniqueKeys::default());
-        for row in rows {
-            by_row.push(self.entries_with_calls(row, checks, cx).await?);
-        }
-        if self.has_companions() {
-            Box::pin(self.use_stored_entries(by_row.iter_mut().collect(), &UniqueKeys::default(), cx)).await?;
-        }
-        let entries: Vec<Entry> = by_row.into_iter().flatten().collect();
-        Box::pin(self.learn(self.keys_to_learn(&entries, &[]), &mut known, cx)).await?;
-        entries.iter().try_for_each(|entry| self.remove_entry(entry, &mut known, cx))
-    }
-
-    /// The same for many rows: of their entries only the keys are needed, which lie in one piece of memory.
-    pub(crate) fn remove_rows<'r>(
-        &self,
-        rows: impl Iterator<Item = &'r [Datum]>,
-        checks: &RowChecks,
-        cx: &mut ExecContext<'_>,
-    ) -> Result<()> {
-        let (mut keys, mut ends) = (Vec::new(), Vec::new());
-        for row in rows {
-            self.visit_keys(row, 0, checks, cx, |_, key| {
-                keys.extend_from_slice(key);
-                ends.push(keys.len());
-                Ok(())
-            })?;
-        }
-        let (keys, mut start) = (Bytes::from(keys), 0);
-        for end in ends {
-            cx.delete(keys.slice(start..end))?;
-            start = end;
-        }
-        Ok(())
-    }
-
-    /// Passes the layout and the key of each entry of a row to `visit`, from the layout `first` on.
-    pub(super) fn visit_keys(
-        &self,
-        row: &[Datum],
-        first: usize,
-        checks: &RowChecks,
-        cx: &mut ExecContext<'_>,
-        mut visit: impl FnMut(usize, &[u8]) -> Result<()>,
-    ) -> Result<()> {
-        let (row, mut key) = (self.with_expressions(row, checks, cx)?, Vec::with_capacity(KEY_BYTES_EXPECTED));
-        for (at, layout) in self.layouts.iter().enumerate().skip(first) {
-            if let Some((_, predicate)) = checks.predicates.iter().find(|(id, _)| *id == layout.id)
-                && !eval_bool(predicate, &row, &mut cx.eval())?
-            {
-                continue;
-            }
-            if layout.terms.is_empty() {
-                key.clear();
-                layout.put_key(&row, &mut key)?;
-                visit(at, &key)?;
-            } else {
-                layout.term_keys(&row)?.iter().try_for_each(|key| visit(at, key))?;
-            }
-        }
-        Ok(())
     }
 
     /// A whole row from its primary entry.

@@ -9,22 +9,24 @@ use meridian_txn::api::{Columns, Get, Isolation, LockStrength, LockWait, Locking
 
 use super::equality::Equality;
 use super::{
-    Check, FOREIGN_KEY_BATCH, ForeignKey, ParentChange, check_no_children, children, global_parents, is_check, is_enforced, note_delete,
-    referencing, region_moves, regional, still_referenced, values_of,
+    Check, FOREIGN_KEY_BATCH, ForeignKey, ParentChange, check_no_children, children, global_parents, is_check, is_enforced, referencing,
+    region_moves, regional, still_referenced, values_of,
 };
 use crate::catalog::descriptor::{ColumnDescriptor, ForeignKeyDescriptor, ReferentialAction, RelationDescriptor};
 use crate::catalog::partition::{referenced_index, with_rows};
 use crate::catalog::trigger::TriggerEvent;
 use crate::error::{Result, SqlState};
 use crate::exec::context::{ExecContext, table_of};
+use crate::exec::dml::effects::{Change, Driver, RowRules};
 use crate::exec::dml::reentry::refuse_if_batched;
-use crate::exec::dml::row_writer::{RowWriter, UpdatedBy};
+use crate::exec::dml::row_writer::RowWriter;
 use crate::exec::dml::writer::TableWriter;
 use crate::exec::large_values::Unused;
 use crate::exec::scan::layout::IndexLayout;
 use crate::exec::trigger::TableInUse;
 use crate::exec::{subquery, value};
 use crate::plan::node::RowChecks;
+use crate::plan::update_lock::UpdatedBy;
 use crate::types::{Datum, NO_TYPMOD};
 
 /// Runs the actions that these changes call for; checks that they call for are noted.
@@ -422,8 +424,8 @@ impl Children<'_> {
         let Children { key, action, only, deletes, .. } = *self;
         let (writer, checks) = self.writer(cx)?;
         if let Some(table) = writer.table.as_ref().filter(|_| deletes && !key.child.triggers.may_fire(TriggerEvent::Delete)) {
-            table.delete_rows(&rows.iter().map(Vec::as_slice).collect::<Vec<_>>(), checks, cx).await?;
-            return rows.iter().try_for_each(|row| note_delete(&key.child, row, cx));
+            let mut changes: Vec<Change<'_>> = rows.iter().map(|row| Change::delete(row)).collect();
+            return RowRules::new(table, checks, Driver::Batches).write(&mut changes, cx).await;
         }
         let replacement = match new {
             Some(new) if action == ReferentialAction::Cascade => to_child_types(key, new, cx)?,

@@ -51,8 +51,7 @@ pub(crate) use in_turn::ChecksInTurn;
 use in_turn::Turns;
 use parent_changes::{ChangeLog, ChangeQueue};
 use parents::Parents;
-pub use parents::check_early;
-pub(crate) use parents::check_many_early;
+pub(crate) use parents::{check_many_early, check_parents_early, distant_parents};
 use spilled_checks::{Deferral, make_for_statement, make_logged, take_due};
 use unchecked_keys::UncheckedKeys;
 pub(in crate::exec) use unchecked_keys::note_unchecked_key;
@@ -321,22 +320,58 @@ fn begin_row(cx: &mut ExecContext<'_>) -> Result<()> {
     spilled_checks::spill_if_due(cx)
 }
 
-/// Notes a new row.
-pub(crate) fn note_insert(relation: &Arc<RelationDescriptor>, row: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
+/// Notes the checks and actions that the change of a row calls for, and keeps its claim in step. An insert has no `old` row, a delete no `new` one.
+pub(in crate::exec) fn note_change(
+    relation: &Arc<RelationDescriptor>,
+    old: Option<&[Datum]>,
+    new: Option<&[Datum]>,
+    cx: &mut ExecContext<'_>,
+) -> Result<()> {
     let table = table_of(relation)?;
     begin_row(cx)?;
-    if relation.by_row().is_some() && cx.deferred.separation.deleted_from.contains(&relation.id) {
+    if old.is_none() && relation.by_row().is_some() && cx.deferred.separation.deleted_from.contains(&relation.id) {
         cx.deferred.separation.is_possible = true;
     }
-    let mut partitions = RowPartitions::default();
-    for (index, key) in table.foreign_keys.iter().enumerate() {
-        if partitions.has_key(relation, row, key) {
-            note_child(relation, table, index, row, cx)?;
+    regional::update_claim(relation, old, new, cx)?;
+    if let Some(new) = new {
+        changed_references(relation, table, old, new).into_iter().try_for_each(|index| note_child(relation, table, index, new, cx))?;
+        unique::note(relation, table, old, new, cx);
+        regional::note(relation, table, old, new, cx)?;
+        note_excluding(relation, table, old, new, cx)?;
+    }
+    let Some(old) = old else { return Ok(()) };
+    note_nested_change(relation, old, cx)?;
+    if let Some(log) = cx.functions.key_changes() {
+        log.note(relation, old, new);
+    }
+    match new {
+        _ if table.referenced_by.is_empty() => Ok(()),
+        Some(new) => note_updated_parent(relation, table, old, new, cx),
+        None => {
+            cx.deferred.separation.deleted_from.extend(relation.by_row().map(|_| relation.id));
+            note_parent(relation, keys_of(table, old), None, cx)
         }
     }
-    unique::note(relation, table, None, row, cx);
-    regional::note(relation, table, None, row, cx)?;
-    note_excluding(relation, table, None, row, cx)
+}
+
+/// The places of the foreign keys whose parent the `new` version of a row may lack.
+fn changed_references(
+    relation: &RelationDescriptor,
+    table: &TableDescriptor,
+    old: Option<&[Datum]>,
+    new: &[Datum],
+) -> SmallVec<[usize; 8]> {
+    let (mut before, mut after) = (RowPartitions::default(), RowPartitions::default());
+    let is_changed = |index: &usize| {
+        let key = &table.foreign_keys[*index];
+        let stays = |old: &[Datum]| {
+            let leaves_parent = old.first() != new.first() && relation.region_key().is_some_and(|(at, _)| at == *index);
+            let is_same = value::equal_rows(&values_of(table, &key.columns, old), &values_of(table, &key.columns, new));
+            is_same && !leaves_parent && before.has_key(relation, old, key)
+        };
+        after.has_key(relation, new, key) && !old.is_some_and(stays)
+    };
+    (0..table.foreign_keys.len()).filter(is_changed).collect()
 }
 
 /// The partitions that one row is in, looked up when the first foreign key of a single partition asks.
@@ -374,6 +409,12 @@ fn is_enforced(key: &ForeignKeyDescriptor, relation: &RelationDescriptor, row: &
     !is_disabled && !trigger::is_replica(cx)
 }
 
+/// Whether a foreign key checks a new `row` of `relation`. A schema change that copies rows keeps those that a NOT VALID key has let stay.
+fn needs_parent(key: &ForeignKeyDescriptor, relation: &RelationDescriptor, row: &[Datum], cx: &mut ExecContext<'_>) -> bool {
+    let is_exempt = relation.options_of_key(key.oid).not_enforced || cx.state.triggers.is_internal && !key.validated;
+    !is_exempt && is_enforced(key, relation, row, cx)
+}
+
 fn note_child(
     relation: &Arc<RelationDescriptor>,
     table: &TableDescriptor,
@@ -382,10 +423,7 @@ fn note_child(
     cx: &mut ExecContext<'_>,
 ) -> Result<()> {
     let key = &table.foreign_keys[index];
-    // A schema change that copies rows keeps those that a NOT VALID key has let stay.
-    let is_off = relation.options_of_key(key.oid).not_enforced
-        || !is_enforced(key, relation, row, cx)
-        || cx.state.triggers.is_internal && !key.validated;
+    let is_off = !needs_parent(key, relation, row, cx);
     let gives_region = relation.region_key().is_some_and(|(at, _)| at == index);
     if gives_region && region_key::is_with_parent(relation, row, cx)? || is_off && !gives_region {
         return Ok(());
@@ -413,45 +451,29 @@ fn note_child(
     Ok(())
 }
 
-/// Notes a changed row.
-pub(crate) fn note_update(relation: &Arc<RelationDescriptor>, old: &[Datum], new: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
-    let table = table_of(relation)?;
-    begin_row(cx)?;
-    note_nested_change(relation, old, cx)?;
+/// Notes an updated row of a table that foreign keys refer to, if its children may have to follow it.
+fn note_updated_parent(
+    relation: &Arc<RelationDescriptor>,
+    table: &TableDescriptor,
+    old: &[Datum],
+    new: &[Datum],
+    cx: &mut ExecContext<'_>,
+) -> Result<()> {
+    let keys = referencing(relation, cx)?;
+    let moved = keys.iter().any(|key| {
+        key.descriptor().is_ok_and(|d| {
+            !value::identical_rows(&values_of(table, &d.referenced_columns, old), &values_of(table, &d.referenced_columns, new))
+        })
+    });
     let changes_region = relation.by_row().is_some() && old.first() != new.first();
-    let (mut before, mut after) = (RowPartitions::default(), RowPartitions::default());
-    for (index, key) in table.foreign_keys.iter().enumerate() {
-        if !after.has_key(relation, new, key) {
-            continue;
-        }
-        let is_same = value::equal_rows(&values_of(table, &key.columns, old), &values_of(table, &key.columns, new));
-        if !is_same || !before.has_key(relation, old, key) || changes_region && relation.region_key().is_some_and(|(at, _)| at == index) {
-            note_child(relation, table, index, new, cx)?;
-        }
-    }
-    if let Some(log) = cx.functions.key_changes() {
-        log.note(relation, old, Some(new));
-    }
-    unique::note(relation, table, Some(old), new, cx);
-    regional::note(relation, table, Some(old), new, cx)?;
-    note_excluding(relation, table, Some(old), new, cx)?;
-    if !table.referenced_by.is_empty() {
-        let keys = referencing(relation, cx)?;
-        let moved = keys.iter().any(|key| {
-            key.descriptor().is_ok_and(|d| {
-                !value::identical_rows(&values_of(table, &d.referenced_columns, old), &values_of(table, &d.referenced_columns, new))
-            })
-        });
-        let leaves_children = (changes_region || moved) && keys.iter().any(ForeignKey::gives_region);
-        cx.deferred.separation.is_possible |= leaves_children;
-        // A child's lock at its gateway names the primary key, whichever key it refers to.
-        let is_primary =
-            |column: &crate::catalog::descriptor::ColumnDescriptor| table.primary.keys.iter().any(|key| key.column == column.id);
-        let leaves_lock = global_parents::is_global_parent(relation)
-            && table.columns.iter().zip(old.iter().zip(new)).any(|(column, (old, new))| is_primary(column) && old != new);
-        if partition::leaves_referenced(relation, &keys, old, new, cx)? || moved || leaves_children || leaves_lock {
-            note_parent(relation, keys_of(table, old), Some(keys_of(table, new)), cx)?;
-        }
+    let leaves_children = (changes_region || moved) && keys.iter().any(ForeignKey::gives_region);
+    cx.deferred.separation.is_possible |= leaves_children;
+    // A child's lock at its gateway names the primary key, whichever key it refers to.
+    let is_primary = |column: &crate::catalog::descriptor::ColumnDescriptor| table.primary.keys.iter().any(|key| key.column == column.id);
+    let leaves_lock = global_parents::is_global_parent(relation)
+        && table.columns.iter().zip(old.iter().zip(new)).any(|(column, (old, new))| is_primary(column) && old != new);
+    if partition::leaves_referenced(relation, &keys, old, new, cx)? || moved || leaves_children || leaves_lock {
+        note_parent(relation, keys_of(table, old), Some(keys_of(table, new)), cx)?;
     }
     Ok(())
 }
@@ -467,22 +489,6 @@ fn note_parent(parent: &Arc<RelationDescriptor>, old: Vec<Datum>, new: Option<Ve
 fn keys_of(table: &TableDescriptor, row: &[Datum]) -> Vec<Datum> {
     let is_key = |id: u32| table.all_indexes().any(|index| index.keys.iter().any(|key| key.column == id));
     table.columns.iter().zip(row).map(|(c, value)| if is_key(c.id) { value.clone() } else { Datum::Null }).collect()
-}
-
-/// Notes a deleted row.
-pub(crate) fn note_delete(relation: &Arc<RelationDescriptor>, old: &[Datum], cx: &mut ExecContext<'_>) -> Result<()> {
-    let table = table_of(relation)?;
-    if let Some(log) = cx.functions.key_changes() {
-        log.note(relation, old, None);
-    }
-    begin_row(cx)?;
-    note_nested_change(relation, old, cx)?;
-    regional::update_claim(relation, Some(old), None, cx)?;
-    if !table.referenced_by.is_empty() {
-        cx.deferred.separation.deleted_from.extend(relation.by_row().map(|_| relation.id));
-        note_parent(relation, keys_of(table, old), None, cx)?;
-    }
-    Ok(())
 }
 
 /// The foreign keys that refer to a table.

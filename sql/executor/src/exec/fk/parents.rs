@@ -14,12 +14,16 @@ use super::check_log::BYTES_IN_MEMORY;
 use super::in_turn::Turns;
 use super::parent_locks::{ParentLocks, try_lock};
 use super::parent_regions::{Candidates, locate, release_absent};
-use super::{Check, FOREIGN_KEY_BATCH, ForeignKey, children, global_parents, not_present, number_of_child, region_moves, regional};
+use super::{
+    Check, FOREIGN_KEY_BATCH, ForeignKey, changed_references, children, global_parents, needs_parent, not_present, number_of_child,
+    region_moves, regional, values_of,
+};
 use crate::catalog::descriptor::{Oid, PARTITION_NUMBER, RelationDescriptor};
 use crate::catalog::locality::TableLocality;
 use crate::catalog::partition::referenced_index;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::context::{ExecContext, table_of};
+use crate::exec::dml::effects::Change;
 use crate::exec::eval::eval;
 use crate::exec::scan::layout::{IndexLayout, KeyPart};
 use crate::exec::value::{self, KeyMap};
@@ -144,7 +148,7 @@ fn subset(key: &ForeignKey, keys: &KeyMap, numbers: impl IntoIterator<Item = usi
 }
 
 /// Looks for the parents of what a load has written so far, if they are many. Unless it `copies`, its source must not see that: what would need plain reads waits for the end.
-pub async fn check_early(copies: bool, cx: &mut ExecContext<'_>) -> Result<()> {
+pub(crate) async fn check_parents_early(copies: bool, cx: &mut ExecContext<'_>) -> Result<()> {
     for place in 0..cx.state.checks.parents.0.len() {
         let Wanted { key, keys, .. } = &cx.state.checks.parents.0[place];
         // A table that refers to itself may still get the parents.
@@ -163,14 +167,41 @@ pub async fn check_early(copies: bool, cx: &mut ExecContext<'_>) -> Result<()> {
         cx.state.checks.parents.0[place].keys = subset(&key, &keys, missing)?;
         cx.state.checks.parents.0[place].turns = Turns::default();
     }
-    regional::check_early(PARENT_KEYS_IN_MEMORY.get(), cx).await
+    Ok(())
 }
 
-/// The same between two batches of a statement that is no load.
+/// The same between two batches of a statement that is no load, and for its keys in other regions.
 pub(crate) async fn check_many_early(cx: &mut ExecContext<'_>) -> Result<()> {
     let are_many = cx.state.checks.parents.0.iter().any(|wanted| wanted.keys.len() >= PARENT_KEYS_IN_MEMORY.get());
     let are_many = are_many || regional::has_many_checks(PARENT_KEYS_IN_MEMORY.get(), cx);
-    if are_many { Box::pin(check_early(false, cx)).await } else { Ok(()) }
+    if are_many {
+        Box::pin(check_parents_early(false, cx)).await?;
+        Box::pin(regional::check_early(cx)).await?;
+    }
+    Ok(())
+}
+
+/// The rows in other regions that the checks of `changes` will lock at the end of the statement, as far as one request can lock them.
+pub(crate) fn distant_parents(relation: &Arc<RelationDescriptor>, changes: &[Change<'_>], cx: &mut ExecContext<'_>) -> Result<Vec<Bytes>> {
+    let (table, mut parents, mut rows) = (table_of(relation)?, Parents::default(), Vec::new());
+    for (old, new) in changes.iter().filter_map(|change| Some((change.old, change.new.as_deref()?))) {
+        for index in changed_references(relation, table, old, new) {
+            let key = &table.foreign_keys[index];
+            let values = values_of(table, &key.columns, new);
+            // The statement itself may add the parent of a row of the same table.
+            if key.referenced_table != relation.id && !values.iter().any(Datum::is_null) && needs_parent(key, relation, new, cx) {
+                parents.add(relation, index, &values);
+            }
+        }
+    }
+    parents.0.retain(|Wanted { key, .. }| !key.has_period() && !key.gives_region() && !cx.deferred.puts_off(key.timing()));
+    for Wanted { key, keys, .. } in parents.0 {
+        // The check reports any error, in its turn.
+        let Some(parent) = ParentKey::new(&key, cx).ok().filter(ParentKey::is_one_row) else { continue };
+        rows.extend((0..keys.len()).flat_map(|n| parent.candidates(keys.key(n), cx).unwrap_or_default()).map(|(_, row)| row));
+    }
+    rows.retain(|row| cx.txn.is_in_other_region(row) && !cx.txn.holds_row(row));
+    Ok(rows)
 }
 
 /// Numbers of the keys without a parent, ascending. The parents found stay locked.
@@ -256,6 +287,11 @@ impl ParentKey {
         let lock = (!at_home).then(|| Locking { strength: LockStrength::KeyShare, wait: cx.lock_wait(LockWait::Block(None)) });
         let locks = ParentLocks::new(table, &layout, lock)?;
         Ok(ParentKey { layout, parts, number, places, partitions, locks, global })
+    }
+
+    /// Whether the check locks one primary key for each parent, at its leaseholder.
+    fn is_one_row(&self) -> bool {
+        self.layout.primary && self.places.is_none() && self.partitions.is_none() && self.global.is_none()
     }
 
     /// The keys that the parent of a child with these values may have. The number of the region is 0 if its table has none.

@@ -101,11 +101,6 @@ pub(in crate::exec) async fn place_new(
     Box::pin(place(relation, rows.iter_mut().map(|row| (None, &mut row[..])).collect(), cx)).await
 }
 
-/// [`place`] for one row.
-pub(in crate::exec) async fn place_one(relation: &Arc<RelationDescriptor>, row: NewRow<'_>, cx: &mut ExecContext<'_>) -> Result<()> {
-    if relation.region_key().is_none() { Ok(()) } else { Box::pin(place(relation, vec![row], cx)).await }
-}
-
 /// Records the regions of parents that are locked, for the rows of `child` that are written next.
 pub(super) fn remember(child: &RelationDescriptor, regions: FxHashMap<Vec<Datum>, i32>, cx: &mut ExecContext<'_>) {
     cx.state.checks.locked_parents = Some(Box::new(LockedParents { valid_for: (child.id, cx.state.routine_calls), regions }));

@@ -11,13 +11,14 @@ use super::actions::{lock_referenced, to_child_types};
 use super::children::ChildScan;
 use super::parents::ParentKey;
 use super::region_key::{region_column, remember};
-use super::{FOREIGN_KEY_BATCH, ForeignKey, ParentChange, note_update, referencing, values_of};
+use super::{FOREIGN_KEY_BATCH, ForeignKey, ParentChange, referencing, values_of};
 use crate::catalog::descriptor::Oid;
 use crate::error::{Result, SqlError};
 use crate::exec::context::{ExecContext, table_of};
-use crate::exec::dml::checks::check_with_calls;
+use crate::exec::dml::effects::{Change, Driver, RowRules};
+use crate::exec::dml::pipeline::LockedKeys;
 use crate::exec::dml::reentry::refuse_if_batched;
-use crate::exec::dml::writer::{TableWriter, UniqueKeys};
+use crate::exec::dml::writer::TableWriter;
 use crate::exec::value;
 use crate::types::Datum;
 
@@ -96,30 +97,14 @@ async fn move_children(key: &ForeignKey, keys: &[Vec<Datum>], sources: &[i32], t
 async fn move_rows(key: &ForeignKey, writer: &TableWriter, rows: Vec<Vec<Datum>>, to: i32, cx: &mut ExecContext<'_>) -> Result<()> {
     let (child, checks, (at, names)) = (&key.child, cx.expressions.row_checks(&key.child)?, region_column(&key.child)?);
     let region = names.get(&to).ok_or_else(|| SqlError::internal("a parent in a region that its child does not have"))?;
-    let mut changes = Vec::with_capacity(rows.len());
-    writer.prepare(cx).await?;
-    for old in &rows {
-        let mut new = old.clone();
-        new[at] = region.clone();
-        check_with_calls(child, &checks, &mut new, cx).await?;
-        let (before, after) = (writer.entries_with_calls(old, &checks, cx).await?, writer.entries_with_calls(&new, &checks, cx).await?);
-        changes.push((before, new, after));
-    }
-    if writer.has_companions() {
-        let old = changes.iter_mut().map(|(before, ..)| before).collect();
-        Box::pin(writer.use_stored_entries(old, &UniqueKeys::default(), cx)).await?;
-    }
-    let new_keys = changes.iter().flat_map(|(before, _, after)| writer.keys_to_learn(before, after)).collect();
-    let (mut known, table, columns) = (UniqueKeys::default(), table_of(child)?, &key.descriptor()?.columns);
-    writer.learn(new_keys, &mut known, cx).await?;
+    let (rules, mut moved) = (RowRules::new(writer, &checks, Driver::RegionMove), rows.clone());
+    moved.iter_mut().for_each(|row| row[at] = region.clone());
+    let mut changes: Vec<Change<'_>> = rows.iter().zip(&mut moved).map(|(old, new)| Change::update(old, new)).collect();
+    rules.complete(&mut changes, cx).await?;
+    rules.compute(&mut changes, None, cx).await?;
+    let (table, columns) = (table_of(child)?, &key.descriptor()?.columns);
     remember(child, rows.iter().map(|row| (values_of(table, columns, row), to)).collect(), cx);
-    for (old, (before, new, after)) in rows.iter().zip(changes) {
-        if !table.columns[at].hidden {
-            writer.record(Some(old), Some(&new), cx)?;
-        }
-        writer.change(&before, &new, after, &mut known, cx)?;
-        note_update(child, old, &new, cx)?;
-    }
+    rules.store(&mut changes, &mut LockedKeys::default(), cx).await?;
     cx.state.checks.has_changed_children = true;
     Ok(())
 }

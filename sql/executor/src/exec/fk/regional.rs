@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use meridian_clock::controls::Control;
-use meridian_clock::thresholds::REGIONAL_KEY_BATCH;
+use meridian_clock::thresholds::{PARENT_KEYS_IN_MEMORY, REGIONAL_KEY_BATCH};
 use meridian_txn::api::{ChangedSince, Columns, Expect, Get, Got, LockStrength, LockWait, Locking};
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -79,7 +79,6 @@ pub(super) fn note(
     cx: &mut ExecContext<'_>,
 ) -> Result<()> {
     let Some(by_row) = relation.by_row() else { return Ok(()) };
-    update_claim(relation, old, Some(new), cx)?;
     for index in spread(table, by_row) {
         let mut had = old.is_some();
         if index.predicate.is_some() {
@@ -350,9 +349,9 @@ pub(super) fn has_many_checks(count: usize, cx: &ExecContext<'_>) -> bool {
     cx.state.checks.checks.len() >= count && matches!(cx.state.checks.checks.last(), Some(Check::Elsewhere { .. }))
 }
 
-/// Looks up the keys of what a load has written so far, if they are more than `few`. Of two rows with the same key the later one finds the other.
-pub(super) async fn check_early(few: usize, cx: &mut ExecContext<'_>) -> Result<()> {
-    let checks = &mut cx.state.checks.checks;
+/// Looks up the keys of what a load has written so far, if they are many. Of two rows with the same key the later one finds the other.
+pub(in crate::exec) async fn check_early(cx: &mut ExecContext<'_>) -> Result<()> {
+    let (checks, few) = (&mut cx.state.checks.checks, PARENT_KEYS_IN_MEMORY.get());
     if checks.len() < few || !checks.iter().rev().take(few).any(|check| matches!(check, Check::Elsewhere { .. })) {
         return Ok(());
     }

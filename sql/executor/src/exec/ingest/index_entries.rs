@@ -10,7 +10,6 @@ use meridian_storage::Key;
 use super::stored_bytes;
 use crate::error::Result;
 use crate::exec::backfill::sorted::{EntrySorter, SortedEntries};
-use crate::exec::dml::writer::PackWriter;
 
 /// Ascending entries are sorted too unless they are so many times the others. Files with gaps that are filled later need compaction.
 const ASCENDING_MAJORITY: usize = 16;
@@ -31,9 +30,10 @@ pub(super) struct Duplicate {
 }
 
 pub(super) struct IndexEntries {
-    ascending: PackWriter,
-    positions: Vec<u64>,
+    ascending: Batch,
     ascending_bytes: usize,
+    /// The bytes of all entries since the last batch. The ascending ones may keep that much memory allocated.
+    pushed_bytes: usize,
     /// The greatest key so far.
     last: Vec<u8>,
     sorter: EntrySorter,
@@ -53,39 +53,39 @@ fn sort(sorter: &mut EntrySorter, key: &[u8], value: &[u8], position: u64) -> Re
 
 impl IndexEntries {
     pub fn new(sorter: EntrySorter) -> Self {
-        IndexEntries { ascending: PackWriter::default(), positions: Vec::new(), ascending_bytes: 0, last: Vec::new(), sorter, unordered: 0 }
+        IndexEntries { ascending: Batch::default(), ascending_bytes: 0, pushed_bytes: 0, last: Vec::new(), sorter, unordered: 0 }
     }
 
     /// Returns whether the entry is a duplicate, as far as that shows without sorting.
-    pub fn push(&mut self, key: &[u8], value: &[u8], position: u64) -> Result<bool> {
-        if *key <= self.last[..] {
+    pub fn push(&mut self, key: Key, value: Bytes, position: u64) -> Result<bool> {
+        self.pushed_bytes += stored_bytes(&key, &value);
+        if key[..] <= self.last[..] {
             self.unordered += 1;
-            return sort(&mut self.sorter, key, value, position).map(|()| *key == self.last[..]);
+            return sort(&mut self.sorter, &key, &value, position).map(|()| key == self.last);
         }
-        key.clone_into(&mut self.last);
-        self.ascending.push(key, value);
-        self.positions.push(position);
-        self.ascending_bytes += stored_bytes(key, value);
+        key[..].clone_into(&mut self.last);
+        self.ascending_bytes += stored_bytes(&key, &value);
+        self.ascending.entries.push((key, value));
+        self.ascending.positions.push(position);
         Ok(false)
     }
 
     pub fn is_full(&self) -> bool {
-        self.ascending_bytes >= INGEST_FILE_BYTES.get()
+        self.ascending_bytes >= INGEST_FILE_BYTES.get() || self.pushed_bytes >= 2 * INGEST_FILE_BYTES.get()
     }
 
     /// The ascending entries. The batch is empty if they are sorted with the others instead.
     pub(crate) fn take_ascending(&mut self) -> Result<Vec<(Key, Bytes)>> {
-        if std::mem::take(&mut self.unordered) * ASCENDING_MAJORITY > self.positions.len() {
+        if std::mem::take(&mut self.unordered) * ASCENDING_MAJORITY > self.ascending.entries.len() {
             self.sort_ascending()?;
         }
-        self.positions.clear();
-        self.ascending_bytes = 0;
-        Ok(self.ascending.finish().entries().collect())
+        (self.ascending_bytes, self.pushed_bytes) = (0, 0);
+        Ok(std::mem::take(&mut self.ascending).entries)
     }
 
     fn sort_ascending(&mut self) -> Result<()> {
-        let mut positions = self.positions.drain(..);
-        self.ascending.drain(|key, value| sort(&mut self.sorter, key, value, positions.next().unwrap_or_default()))
+        let Batch { entries, positions } = std::mem::take(&mut self.ascending);
+        entries.iter().zip(positions).try_for_each(|((key, value), position)| sort(&mut self.sorter, key, value, position))
     }
 
     /// All entries that have not left yet.

@@ -8,20 +8,16 @@
 mod index_entries;
 mod sorted_load;
 
-use meridian_clock::thresholds::{BULK_LOAD_ROWS, INGEST_LOAD_BYTES};
 use meridian_storage::mvcc::Direction;
-use meridian_storage::{Key, Span};
-use meridian_txn::api::{Columns, Scan};
+use meridian_txn::api::{Columns, LoadTarget, Scan};
 
 pub(super) use self::sorted_load::SortedLoad;
 use super::context::{ExecContext, ExecState, table_of};
-use super::dml::writer::TableWriter;
-use super::value;
+use crate::catalog::colocation::index_spans;
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
-use crate::catalog::keys::{index_prefix, table_prefix};
-use crate::catalog::new_storage::{is_ingestible, is_replaceable};
+use crate::catalog::keys::table_prefix;
+use crate::catalog::new_storage::{is_replaceable, load_target};
 use crate::error::Result;
-use crate::types::Datum;
 
 /// Approximate bytes that the store adds to a key and its value.
 const VERSION_OVERHEAD_BYTES: usize = 32;
@@ -30,8 +26,9 @@ pub(super) fn stored_bytes(key: &[u8], value: &[u8]) -> usize {
     key.len() + value.len() + VERSION_OVERHEAD_BYTES
 }
 
-pub(super) fn storage_prefix(relation: &RelationDescriptor) -> Result<Key> {
-    Ok(table_prefix(table_of(relation)?.storage_id).into())
+pub(super) fn storage_of(relation: &RelationDescriptor) -> Result<LoadTarget> {
+    let table = table_of(relation)?;
+    Ok(load_target(table_prefix(table.storage_id), table.primary.buckets))
 }
 
 /// Whether a statement may pause so that its session can give an empty table new storage.
@@ -62,60 +59,25 @@ impl ExecState {
     }
 }
 
-/// The first rows of a load, until it is decided how they are written.
-#[derive(Default)]
-pub(super) struct HeldRows {
-    /// Each with its line.
-    pub rows: Vec<(Option<u64>, Vec<Datum>)>,
-    bytes: usize,
-    /// The table has new storage, or may get some.
-    is_candidate: bool,
-}
-
-impl HeldRows {
-    /// `None`: loads of this table are not ingested. The records of a published table are stored beside intents.
-    pub(crate) fn for_table(writer: &TableWriter, cx: &ExecContext<'_>) -> Option<Self> {
-        (is_ingestible(&writer.relation) && !writer.has_companions() && matches!(writer.recorder(cx), Ok(None))).then(HeldRows::default)
+/// Whether the statement may still ask for new storage, and sees no row in the table. The transaction does not depend on that.
+pub(super) async fn may_get_storage(relation: &RelationDescriptor, cx: &mut ExecContext<'_>) -> Result<bool> {
+    if cx.state.written.new_storage == StorageRequest::Refused || !is_replaceable(relation) {
+        return Ok(false);
     }
-
-    /// `true`: [`Self::must_wait`] is due.
-    pub fn push(&mut self, line: Option<u64>, row: Vec<Datum>) -> bool {
-        self.bytes += value::row_size(&row);
-        self.rows.push((line, row));
-        self.is_large() || !self.is_candidate && self.rows.len() >= BULK_LOAD_ROWS.get()
-    }
-
-    pub fn is_large(&self) -> bool {
-        self.bytes >= INGEST_LOAD_BYTES.get()
-    }
-
-    /// Whether the decision waits for more rows, or for the session.
-    pub async fn must_wait(&mut self, relation: &RelationDescriptor, cx: &mut ExecContext<'_>) -> Result<bool> {
-        if cx.txn.can_ingest(&storage_prefix(relation)?) {
-            self.is_candidate = true;
-            return Ok(!self.is_large());
-        }
-        if cx.state.written.new_storage == StorageRequest::Refused {
-            return Ok(false);
-        }
-        // The table's lock would stop the writers of the tables that its foreign keys connect it with.
-        let is_alone = relation.table().is_some_and(|table| table.foreign_keys.is_empty() && table.referenced_by.is_empty());
-        self.is_candidate = self.is_candidate || is_alone && is_replaceable(&cx.catalog, relation) && is_empty(relation, cx).await?;
-        if self.is_candidate && self.is_large() {
-            cx.state.written.new_storage = StorageRequest::Pending(relation.id);
-        }
-        Ok(self.is_candidate)
-    }
-}
-
-/// Whether the statement sees no row. The transaction does not depend on that.
-async fn is_empty(relation: &RelationDescriptor, cx: &mut ExecContext<'_>) -> Result<bool> {
-    let table = table_of(relation)?;
-    let (span, direction) = (Span::prefix(index_prefix(table.storage_id, table.primary.id)), Direction::Forward);
+    let (table, direction) = (table_of(relation)?, Direction::Forward);
+    let first_row = |span| Scan { span, direction, columns: Columns::Existence, limit_rows: 1, limit_bytes: 0, program: None, lock: None };
     let statement = cx.txn.statement_state();
     cx.txn.glance(true);
-    let page =
-        cx.scan(Scan { span, direction, columns: Columns::Existence, limit_rows: 1, limit_bytes: 0, program: None, lock: None }).await;
+    let pages = cx.scan_many(index_spans(table, &table.primary).into_iter().map(first_row).collect()).await;
     cx.txn.resume_statement(statement);
-    page.map(|page| page.rows.is_empty() && page.resume.is_none())
+    Ok(pages?.iter().all(|page| page.rows.is_empty() && page.resume.is_none()))
+}
+
+/// Has the statement pause for new storage. `false`: it has done so already.
+pub(super) fn request_storage(relation: &RelationDescriptor, cx: &mut ExecContext<'_>) -> bool {
+    let request = &mut cx.state.written.new_storage;
+    if *request != StorageRequest::Refused {
+        *request = StorageRequest::Pending(relation.id);
+    }
+    *request != StorageRequest::Refused
 }

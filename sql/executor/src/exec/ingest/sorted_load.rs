@@ -1,25 +1,28 @@
 //! Ingests the entries of all indexes of one table, and reports the first row with a duplicate key.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use meridian_storage::Key;
-use meridian_storage::key::INDEX_PREFIX_BYTES;
 use meridian_storage::row::{ColumnValue, references};
-use meridian_txn::api::KvError;
+use meridian_txn::api::span_config::span_config_key;
+use meridian_txn::api::{KvError, LoadTarget};
 
 use super::index_entries::{Batch, Duplicate, IndexEntries};
-use super::storage_prefix;
-use crate::catalog::keys::index_prefix;
+use crate::catalog::locality::of_relation;
 use crate::error::{Result, SqlError};
 use crate::exec::backfill::sorted::EntrySorter;
 use crate::exec::context::{ExecContext, kv_error, table_of};
 use crate::exec::copy::at_line;
 use crate::exec::dml::describe::unique_violation;
-use crate::exec::dml::writer::{PackWriter, TableWriter};
+use crate::exec::dml::sink::EntryList;
+use crate::exec::dml::writer::TableWriter;
 use crate::exec::large_values::with_values;
 
 /// Sorted batches that are kept to name a duplicate which a leaseholder finds: more than can be in flight.
 const RECENT_BATCHES: usize = 3;
+/// How long a load waits for the ranges of its storage.
+const PLACEMENT_WAIT: Duration = Duration::from_secs(5);
 
 pub(in crate::exec) struct SortedLoad {
     prefix: Key,
@@ -33,21 +36,24 @@ pub(in crate::exec) struct SortedLoad {
 }
 
 impl SortedLoad {
-    pub async fn begin(writer: &TableWriter, indexes: usize, cx: &mut ExecContext<'_>) -> Result<Self> {
-        let prefix = storage_prefix(&writer.relation)?;
-        cx.cancel.run(cx.txn.begin_ingest(&prefix)).await?.map_err(kv_error)?;
-        let entries = |_| IndexEntries::new(EntrySorter::for_writer(INDEX_PREFIX_BYTES, writer.layouts.len(), cx));
-        Ok(SortedLoad { prefix, indexes: (0..indexes).map(entries).collect(), position: 0, has_lines: false, has_duplicate: false })
+    pub async fn begin(writer: &TableWriter, target: &LoadTarget, cx: &mut ExecContext<'_>) -> Result<Self> {
+        cx.cancel.run(cx.txn.begin_ingest(target)).await?.map_err(kv_error)?;
+        place(writer, &target.prefix, cx).await?;
+        // Chunks lie where their rows do.
+        let layouts = writer.layouts.iter().chain(writer.layouts.first());
+        let sorters = layouts.map(|layout| EntrySorter::for_writer(layout.common_prefix().len(), writer.layouts.len(), cx));
+        let indexes = sorters.map(IndexEntries::new).collect();
+        Ok(SortedLoad { prefix: target.prefix.clone(), indexes, position: 0, has_lines: false, has_duplicate: false })
     }
 
-    /// Takes the entries of one row out of `packs`. `true`: [`Self::flush`] is due.
-    pub fn push(&mut self, line: Option<u64>, writer: &TableWriter, packs: &mut [PackWriter]) -> Result<bool> {
+    /// Takes the entries of one row out of `lists`. `true`: [`Self::flush`] is due.
+    pub fn push(&mut self, line: Option<u64>, writer: &TableWriter, lists: &mut [EntryList]) -> Result<bool> {
         (self.position, self.has_lines) = (line.unwrap_or(self.position + 1), line.is_some());
-        for (at, (index, pack)) in self.indexes.iter_mut().zip(packs).enumerate() {
-            pack.drain(|key, value| {
+        for (at, (index, list)) in self.indexes.iter_mut().zip(lists).enumerate() {
+            list.bytes = 0;
+            for (key, value) in list.entries.drain(..) {
                 self.has_duplicate |= index.push(key, value, self.position)? && is_unique(writer, at);
-                Ok(())
-            })?;
+            }
         }
         Ok(self.has_duplicate || self.indexes.iter().any(IndexEntries::is_full))
     }
@@ -108,6 +114,18 @@ impl SortedLoad {
     }
 }
 
+/// Stores the span configurations of the table's new storage ahead of the commit, so that its files need not move afterwards. Confined ranges
+/// are in place already. For the others this only saves work, so the load goes on if it fails.
+async fn place(writer: &TableWriter, prefix: &Key, cx: &mut ExecContext<'_>) -> Result<()> {
+    let is_new = |start: &Vec<u8>| start.starts_with(prefix) && matches!(cx.txn.own_write(&span_config_key(start)), Some(Some(_)));
+    let configs = of_relation(&cx.catalog, writer.relation.id).into_iter().filter(|(start, _)| is_new(start));
+    let configs: Vec<_> = configs.map(|(start, config)| (Key::from(start), config)).collect();
+    if !configs.is_empty() {
+        _ = cx.cancel.run(Box::pin(meridian_txn::prepare(&cx.kv, &configs, PLACEMENT_WAIT))).await?;
+    }
+    Ok(())
+}
+
 /// Equal keys of any other index belong to rows with one primary key.
 fn is_unique(writer: &TableWriter, index: usize) -> bool {
     writer.layouts.get(index).is_some_and(|layout| layout.unique || layout.primary)
@@ -125,8 +143,7 @@ fn refused_entry(error: &SqlError, recent: &VecDeque<Batch>) -> Option<Duplicate
 /// `23505`. `None`: the entry does not give its values back.
 fn violation(writer: &TableWriter, Duplicate { key, value, .. }: &Duplicate, cx: &ExecContext<'_>) -> Option<SqlError> {
     let table = table_of(&writer.relation).ok()?;
-    let (index, layout) =
-        table.kept_indexes().zip(&writer.layouts).find(|(index, _)| key.starts_with(&index_prefix(table.storage_id, index.id)))?;
+    let (index, layout) = table.kept_indexes().zip(&writer.layouts).find(|(_, layout)| layout.has_key(key))?;
     let large = references(value).unwrap_or_default().into_iter().map(|(column, _)| (column, ColumnValue::Null));
     let (columns, mut values): (Vec<u32>, _) = (index.keys.iter().map(|key| key.column).collect(), Vec::new());
     let value = if layout.primary { with_values(value, large).ok()? } else { value.clone() };

@@ -13,7 +13,6 @@ use super::ranges::Stretch;
 use super::{Access, Part, ScanOperator, Started};
 use crate::error::Result;
 use crate::exec::batch::RowBatch;
-use crate::exec::context::ExecContext;
 use crate::exec::program::ScanProgram;
 use crate::exec::program::deferred::deferred_row;
 
@@ -60,11 +59,11 @@ impl Started {
 
 impl ScanOperator {
     /// Takes the span that the scan would read next. `None`: its rows need locks of their own, or the scan holds some.
-    pub(in crate::exec) fn take_span(&mut self, cx: &ExecContext<'_>) -> Option<(Span, PageFormat)> {
+    pub(in crate::exec) fn take_span(&mut self) -> Option<(Span, PageFormat)> {
         let is_between_pages = self.rest.is_empty() && self.waiting.is_empty() && self.untested.is_none() && !self.filter_suspends;
         let state = self.state.as_mut().filter(|state| is_between_pages && state.is_plain_primary_scan())?;
         let Some(Stretch::Span(span)) = state.stretches.front() else { return None };
-        let span = cx.txn.can_write_pages(span).then(|| span.clone())?;
+        let span = span.clone();
         let stretch = state.stretches.pop_front()?;
         let template = Scan { lock: None, limit_bytes: PAGE_BYTES, ..state.scan_of(stretch) };
         Some((span, PageFormat { template, access: state.access.clone(), is_unfiltered: state.filter_here }))

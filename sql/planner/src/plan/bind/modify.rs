@@ -21,6 +21,7 @@ use crate::grammar::ast_extensions::ExprNode;
 use crate::plan::expr::Expr;
 use crate::plan::logical::*;
 use crate::plan::node::{JoinKind, RowLock};
+use crate::plan::update_lock::{self, UpdatedBy};
 use crate::rights::{PolicyCommand, Privileges};
 use crate::types::{DataType, Datum};
 use meridian_txn::api::{LockStrength, LockWait};
@@ -76,13 +77,7 @@ impl Binder<'_> {
         let shown = self.asked.is_read(written.place);
         let target_rel = self.target_rows(target_rel, &written, &target, PolicyCommand::Update, shown)?;
         let (rel, mut others) = joined(target_rel, from, condition);
-        // If foreign keys refer to the table, the executor strengthens the lock of each row whose secondary key does change.
-        let changes_key = assignments.iter().any(|(id, _)| {
-            (table.referenced_by.is_empty() && table.all_indexes().any(|i| i.unique && i.keys.iter().any(|k| k.column == *id)))
-                || table.primary.keys.iter().any(|k| k.column == *id)
-                || relation.divided().is_some_and(|p| p.rests_on(&table, *id))
-        });
-        let strength = if changes_key { LockStrength::Update } else { LockStrength::NoKeyUpdate };
+        let strength = update_lock::lock_strength(&relation, &assignments, UpdatedBy::Update);
         others.extend(xmin);
         let source = lock(rel, &relation, &target, xmin, &table, strength, TriggerEvent::Update);
         let mut source = self.unchanged_if_found_by_ctid(source, &entry);
