@@ -1,4 +1,4 @@
-//! Loads of new storage are written once, as sorted files, unless their table is published. `backup/loads.rs` restores such loads.
+//! Loads of new storage are written once, as sorted files. `backup/loads.rs` restores such loads.
 
 use anyhow::{Context, Result, ensure};
 use meridian_tests::differential::client::Client;
@@ -34,6 +34,7 @@ impl Node {
     fn start(name: &str, sql_port: u16, low_thresholds: &str) -> Result<Node> {
         let scratch = Scratch::new(name)?;
         let mut options = ServerOptions::single(scratch.path(), sql_port);
+        options.flags.push("--locality=region=here".into());
         options.env.push(("MERIDIAN_LOW_THRESHOLDS".into(), low_thresholds.into()));
         Ok(Node { server: Server::start_ready(options)?, at: At(sql_port), _scratch: scratch })
     }
@@ -83,6 +84,18 @@ fn a_load_of_new_storage_lays_no_intent_and_passes_no_memtable() -> Result<()> {
 }
 
 #[test]
+fn a_load_of_an_empty_co_located_or_regional_table_lays_no_intent() -> Result<()> {
+    let (node, rows) = (Node::start("placed-ingestion", port(856), "INGEST_FILE_BYTES_MIN")?, rows(ROWS));
+    node.at.run(&format!("ALTER DATABASE {DATABASE} PRIMARY REGION here"))?;
+    let co_located = COLUMNS.replace("WITH (", "WITH (colocate_by = id, ");
+    for (table, definition) in [("co_located", co_located), ("regional", format!("{COLUMNS} LOCALITY REGIONAL BY ROW"))] {
+        node.at.run(&format!("CREATE TABLE {table} {definition}"))?;
+        ensure_ingested(table, &node.written_by(table, ROWS, || node.at.run(&format!("INSERT INTO {table} {rows}")))?)?;
+    }
+    Ok(())
+}
+
+#[test]
 fn a_copy_into_an_empty_table_is_ingested() -> Result<()> {
     let node = Node::start("ingested-copy", port(862), "INGEST_FILE_BYTES_MIN")?;
     node.at.run(&format!("CREATE TABLE t {COLUMNS}"))?;
@@ -110,9 +123,10 @@ fn a_published_table_streams_every_row_of_loads_and_bulk_changes() -> Result<()>
         Ok(())
     };
 
-    // This also shows that the metric of the other tests counts intents.
+    // The change records pass the memtable, which also shows that the metric of the other tests counts.
     let written = node.written_by("t", FEW_ROWS, || node.at.run(&load))?;
-    ensure!(written.through_memtable >= FEW_ROWS * BODY_BYTES, "{written:?}");
+    ensure!(written.through_memtable >= FEW_ROWS * MEMTABLE_BYTES_PER_ROW_MAX, "{written:?}");
+    ensure!(written.as_files >= FEW_ROWS * BODY_BYTES / 2, "{written:?}");
     ensure_streamed("insert", FEW_ROWS)?;
     for (sql, operation, expected) in [
         (format!("BEGIN; TRUNCATE t; {load}; COMMIT").as_str(), "insert", FEW_ROWS),
