@@ -45,6 +45,8 @@ delete from counted;
 update counted set n = 1 where id = 1;
 create or replace trigger touch before update on counted for each row execute function touch('update counted set n = n where id = 1');
 update counted set n = 2 where id = 1;
+-- PostgreSQL must visit row 2 after row 1 again.
+update counted set n = n where id = 2;
 create or replace trigger touch before update on counted for each row execute function touch('delete from counted where id = 2; insert into counted values (2, 0)');
 update counted set n = 3;
 create or replace trigger touch before update on counted for each row execute function touch('do $d$ begin update counted set n = n where id = 2; raise division_by_zero; exception when others then null; end $d$');
