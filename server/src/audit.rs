@@ -22,7 +22,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use async_trait::async_trait;
 use meridian_sql::error::SqlError;
-use meridian_sql::session::audit::{Deed, Witness};
+use meridian_sql::session::access::audit::{Deed, Witness};
 use serde_json::{Value, json};
 use tokio::sync::{mpsc, oneshot};
 

@@ -1,6 +1,6 @@
 //! Sessions across nodes: [`Service::Sql`], over which the roster of one node asks those of others.
 //!
-//! What is said is the roster's business (`meridian_sql::session::peers`); here is who is asked, and for how long one waits.
+//! What is said is the roster's business (`meridian_sql::session::monitoring::peers`); here is who is asked, and for how long one waits.
 
 use std::fmt;
 use std::sync::{Arc, Weak};
@@ -13,7 +13,7 @@ use meridian_replication::api::NodeId;
 use meridian_replication::registry::{Health, Registry};
 use meridian_replication::transport::{Handler, Service, TrafficClass, Transport};
 use meridian_sql::session::Database;
-use meridian_sql::session::peers::{OtherNodes, Reply};
+use meridian_sql::session::monitoring::peers::{OtherNodes, Reply};
 
 use crate::node::Node;
 use crate::wire::listener::SqlListener;

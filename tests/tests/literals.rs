@@ -1,4 +1,4 @@
-//! The simple protocol finds plans again for texts that differ only in their literals (`sql/session/src/session/auto_parameterize.rs`). Nobody may notice it but by the time that it saves:
+//! The simple protocol finds plans again for texts that differ only in their literals (`sql/session/src/session/planning/auto_parameterize.rs`). Nobody may notice it but by the time that it saves:
 //! a text with a comment has no shape, so every statement is sent with one and without.
 
 use anyhow::{Context, Result, ensure};

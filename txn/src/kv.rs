@@ -20,7 +20,7 @@ use crate::api::{
 use crate::broadcast::Broadcast;
 use crate::coordinator::notifications::{self, Listener, Publication};
 use crate::coordinator::object_locks::{LockStack, ObjectLocks};
-use crate::coordinator::{Gateway, SessionLocks, Txn, counters, fill, following_counters, object_locks};
+use crate::coordinator::{Gateway, SessionLocks, Txn, loads::fill, object_locks, sequences::counters, sequences::following_counters};
 use crate::request::{Request, Response};
 use crate::router::{SpanReads, unexpected};
 

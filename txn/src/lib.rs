@@ -57,7 +57,7 @@ pub use coordinator::notifications::{Listener, Publication};
 pub use coordinator::object_locks::ObjectLocks;
 pub use coordinator::{SessionLocks, StatementState, Txn};
 pub use kv::Kv;
-pub use leaseholder::read_pool::DiskReadGuard;
+pub use leaseholder::disk::read_pool::DiskReadGuard;
 pub use leaseholder::{Leaseholders, RowCacheUsage};
 pub use node::Foundation;
 pub use read_counts::ReadCounts;

@@ -30,7 +30,7 @@ use meridian_sql::catalog::predefined;
 use meridian_sql::error::{SqlError, SqlState};
 use meridian_sql::rights::Members;
 use meridian_sql::session::Database;
-use meridian_sql::session::login::Login;
+use meridian_sql::session::access::login::Login;
 use meridian_sql::system_catalog::login_rules::{LoginRule, LoginRuleSource, UserMapping};
 use parking_lot::RwLock;
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 use base64::Engine;
 use meridian_replication::transport::certificate::Certificate;
 use meridian_sql::session::Database;
-use meridian_sql::session::login::Login;
+use meridian_sql::session::access::login::Login;
 use parking_lot::Mutex;
 use rand::Rng;
 use sha2::{Digest, Sha256};

@@ -93,7 +93,7 @@ pub(super) fn waits_for_rows(statement: &str) -> bool {
 /// The beginning of a statement in one line, without passwords.
 pub(super) fn summary(statement: &str) -> String {
     let line = without_comments(statement).split_whitespace().take(40).collect::<Vec<_>>().join(" ");
-    meridian_sql::session::redact::shown(&line, 120)
+    meridian_sql::session::access::redact::shown(&line, 120)
 }
 
 /// The statements that create `tables`, or all objects if there are none.

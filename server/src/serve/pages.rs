@@ -7,7 +7,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use meridian_sql::error::{SqlError, SqlState};
 use meridian_sql::session::Database;
-use meridian_sql::session::login::Login;
+use meridian_sql::session::access::login::Login;
 
 use super::security::Security;
 use super::status::Status;

@@ -1,4 +1,4 @@
-//! Unique checks in another region at READ COMMITTED (`txn/src/coordinator/absent_keys.rs`), as a model that is explored exhaustively.
+//! Unique checks in another region at READ COMMITTED (`txn/src/coordinator/distance/absent_keys.rs`), as a model that is explored exhaustively.
 //!
 //! Two transactions insert the same value, each under the key of its own region, and check the other key. The model has no locks, so it covers
 //! their loss at any time. A third transaction writes a row that later statements of the two may read.

@@ -1,4 +1,4 @@
-//! A load of new storage beside the cleanup of abandoned loads (Y5, `txn/src/coordinator/storage_owners.rs`), explored exhaustively.
+//! A load of new storage beside the cleanup of abandoned loads (Y5, `txn/src/coordinator/loads/storage_owners.rs`), explored exhaustively.
 //!
 //! Cleanup may take a running transaction for ended, and a copy of the load's batch may arrive at any time.
 

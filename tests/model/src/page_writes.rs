@@ -1,4 +1,4 @@
-//! A page that is written without locks (W6 and W7, `txn/src/coordinator/page_writes.rs`), explored exhaustively.
+//! A page that is written without locks (W6 and W7, `txn/src/coordinator/large/page_writes.rs`), explored exhaustively.
 //!
 //! The page has one row, a counter. The large transaction adds 1 to it, and another one may lock it and add 10. Copies of the page arrive at any time.
 

@@ -1,4 +1,4 @@
-//! The lag of a region under `local_reads = regional` (RL1 to RL3, `sql/session/src/session/region_lag.rs`).
+//! The lag of a region under `local_reads = regional` (RL1 to RL3, `sql/session/src/session/isolation/region_lag.rs`).
 //!
 //! One transaction gives an answer while the catalog changes twice. A change sets the mode or the lag, and commits above every timestamp at which the
 //! catalog was read (G5). The answer depends on any timestamp up to the upper bound of a clock, as a commit or a locked version does. Every snapshot that

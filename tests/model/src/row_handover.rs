@@ -1,4 +1,4 @@
-//! The handover of a contended row (H1 and H2, `txn/src/leaseholder/row_handover.rs`), as a model that is explored exhaustively.
+//! The handover of a contended row (H1 and H2, `txn/src/leaseholder/concurrency/row_handover.rs`), as a model that is explored exhaustively.
 //!
 //! A transaction is staged with all its intents in place, so it has committed. The next writer replaces its intent in the record's range.
 //! Proposals can be refused, a new leader can lose the end of the log, heartbeats arrive late, and recovery can run at any time.

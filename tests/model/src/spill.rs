@@ -1,4 +1,4 @@
-//! Spilled writes (W1 to W5 in `txn/src/leaseholder/spill.rs` and `early_intents.rs`).
+//! Spilled writes (W1 to W5 in `txn/src/leaseholder/bulk/spill.rs` and `early_intents.rs`).
 //!
 //! One transaction has read a row and spills writes of it, around a savepoint and a rollback to it. It reads the row after each step, and commits. Each of its
 //! requests may arrive again at any later time, also after the commit and the resolution. Others may abort it at any moment, read the row, push it, and

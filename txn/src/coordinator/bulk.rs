@@ -22,8 +22,8 @@ use meridian_storage::{Key, Span};
 use tokio::sync::oneshot;
 
 use super::commit::Written;
-use super::page_writes::Pages;
-use super::spill::Spilled;
+use super::large::page_writes::Pages;
+use super::large::spill::Spilled;
 use super::{State, Txn, check_size};
 use crate::api::KvError;
 use crate::request::{Header, Request, Response};

@@ -16,8 +16,8 @@ use smallvec::SmallVec;
 use tokio::time::Instant;
 
 use super::Txn;
-use super::row_locks::LockCheck;
-use super::trips::{ParallelTrips, send_read, send_validations};
+use super::distance::trips::{ParallelTrips, send_read, send_validations};
+use super::isolation::row_locks::LockCheck;
 use crate::api::{Columns, Fingerprint, Get, Got, Isolation, KvError, LockStrength, LockWait, Locking, Page, RetryCause, Scan};
 use crate::digest::{self, UNTOUCHED};
 use crate::leaseholder::{RangeState, covered, raw_columns, rest, span_of};
@@ -315,7 +315,8 @@ impl Txn {
         let columns = if self.is_strict() { want.columns.clone() } else { kept_still(keeps) };
         let check = if reference && !self.unbroken_locks { LockCheck::Reference } else { self.check_for(want.explicit) };
         let lock = self.granted(key, keeps, reply.hint, check);
-        if keeps == LockStrength::KeyShare && reply.value.is_none() && key[..] >= *super::spill::TABLES_START && !self.unbroken_locks {
+        if keeps == LockStrength::KeyShare && reply.value.is_none() && key[..] >= *super::large::spill::TABLES_START && !self.unbroken_locks
+        {
             self.packed.missed.push(key.clone());
         }
         // KEY SHARE does not keep an insert out, so at the weaker levels it protects nothing where there is no row.

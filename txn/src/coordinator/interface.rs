@@ -86,14 +86,14 @@ impl Txn {
     /// While there is a `mapping`, plain reads are of index entries whose rows are read next. Another region sends those rows along with the entries.
     pub fn prefetch_rows(&mut self, mapping: Option<Bytes>) {
         match mapping.filter(|_| self.bulk.is_none() && self.gateway.router.all_know(Version::LARGE_CLUSTERS)) {
-            Some(mapping) => self.prefetched = Some(Box::new(prefetched_rows::PrefetchedRows::new(mapping))),
+            Some(mapping) => self.prefetched = Some(Box::new(distance::prefetched_rows::PrefetchedRows::new(mapping))),
             None => self.prefetched.iter_mut().for_each(|prefetched| prefetched.mapping = None),
         }
     }
 
     /// Whether `key` has a row that stays until the commit, because the transaction has locked or written it. Sends nothing, and may miss such a row.
     pub fn holds_row(&self, key: &Key) -> bool {
-        let is_locked = |read: &reads::Point| read.live && read.lock.is_some_and(|lock| lock.check > row_locks::LockCheck::None);
+        let is_locked = |read: &reads::Point| read.live && read.lock.is_some_and(|lock| lock.check > isolation::row_locks::LockCheck::None);
         match self.buffer.visible(key, true) {
             Some(own) => own.is_some(),
             None => self.reads.point(key).is_some_and(is_locked) && !self.may_get_spilled(key, true),
@@ -515,7 +515,7 @@ impl Txn {
 
     /// Records that the row which this transaction deletes at `key` continues under another key (R3).
     pub fn mark_moved(&mut self, key: &Key) -> Result<(), KvError> {
-        self.write(changed_rows::move_marker(key), None, Expect::AsRead)
+        self.write(isolation::changed_rows::move_marker(key), None, Expect::AsRead)
     }
 
     /// READ COMMITTED: fails with [`KvError::Retry`] if the row of one of these locked keys has moved to another key since the snapshot (R3). Sends
@@ -533,7 +533,7 @@ impl Txn {
         // Where a delete may have been spilled, the marker is written without asking: it is true of every new row.
         let may_be_deleted = || self.spilled().and_then(|spilled| spilled.around(key)).is_some_and(|extent| extent.has_deletes);
         match self.buffer.visible(key, true).map_or_else(may_be_deleted, Option::is_none) {
-            true => self.write(changed_rows::replacement_marker(key), None, Expect::AsRead),
+            true => self.write(isolation::changed_rows::replacement_marker(key), None, Expect::AsRead),
             false => Ok(()),
         }
     }
@@ -700,7 +700,7 @@ impl Txn {
             self.state = State::Doomed;
             let (mut id, writes) = (self.id.take(), self.has_writes());
             if let Some(id) = id.as_mut().filter(|_| writes) {
-                id.outcome = transaction_ids::Outcome::Unknown;
+                id.outcome = sequences::transaction_ids::Outcome::Unknown;
             }
             // Most transactions only read. Their commit gets a small future of its own.
             let outcome = if self.bulk.is_none() && self.buffer.is_empty() {
@@ -717,7 +717,7 @@ impl Txn {
                 self.gateway.unknown_commits.fetch_add(1, Ordering::Relaxed);
             }
             if let Some(mut id) = id.filter(|_| writes) {
-                id.outcome = transaction_ids::Outcome::of(&outcome);
+                id.outcome = sequences::transaction_ids::Outcome::of(&outcome);
             }
             let position = self.finish_recording(&outcome);
             let release = self.let_go();
@@ -774,7 +774,7 @@ impl Txn {
         (self.guesses, self.guessed) = (false, 0);
         (self.prefetched, self.private_spans, self.contended, self.absent_at, self.packed) = Default::default();
         (self.buffer, self.buffer_charge) = (WriteBuffer::default(), Charge::default());
-        (self.wrote_bulk, self.pinned, self.present, self.unspilled) = (false, false, None, spill::Unspilled::default());
+        (self.wrote_bulk, self.pinned, self.present, self.unspilled) = (false, false, None, large::spill::Unspilled::default());
         (self.continued_under_locks, self.read_under_locks) = (false, false);
         self.has_lock_closed_ahead = false;
         (self.snapshot_reads, self.lease_epoch, self.id) = (SnapshotReads::default(), None, None);

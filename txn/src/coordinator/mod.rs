@@ -13,77 +13,37 @@
 //! |---|---|
 //! | `interface` | the methods that SQL calls |
 //! | `buffer`, `bulk` | writes and savepoints; intents of a bulk load, written early |
-//! | `spill`, `spilled_reads` | writes and locks that outgrow memory, as intents; reading them back |
-//! | `page_writes` | pages of a large UPDATE or DELETE, locked and written in one request |
-//! | `ingest`, `new_storage`, `storage_owners` | loads of new storage without intents; reading them back; their cleanup |
-//! | `change_records`, `recording` | records for change streams; their way to the leaseholders |
 //! | `fetch`, `pages`, `reads` | reads; many spans at once; the read set |
-//! | `prefetched_rows`, `private_spans` | reads that need no request: rows that came with their index entries; new tables |
-//! | `unique_lookups` | reads in several regions that return once they have their rows |
-//! | `leaf` | scans that other nodes run for the transaction |
-//! | `constraint_reads` | reads that are validated at every isolation level |
-//! | `absent_keys`, `packed_keys` | unique checks in other regions, of small and of large transactions |
-//! | `row_locks`, `changed_rows` | locks: their check at the commit and early release; rows that change before they are locked |
-//! | `overlaid_rows` | buffered writes that a statement reads after their lock was lost |
-//! | `optimistic_read`, `own_writes` | rows as a nearby replica has them, or as this gateway has written them |
-//! | `trips`, `waits` | the trips that the transaction waits for; the gateway's totals |
-//! | `forwarding`, `range_groups` | whether another node leads its first rows; which ranges transactions use together |
-//! | `counters`, `fill` | numbers of counters and entries of a new index, both outside of transactions |
-//! | `count_queues` | combines requests for the numbers of remote counters |
-//! | `following_counters` | raises the counters of other regions after a draw |
-//! | `backup` | versions for backups and rows of restores, also outside of transactions |
+//! | `commit/`, `forget` | the commit; the removal of its record |
+//! | `isolation/` | row locks, and what else the weaker levels need |
+//! | `snapshots/` | held, lagged and moved snapshots; leaf transactions |
+//! | `large/` | transactions that outgrow memory |
+//! | `loads/` | loads of new storage, index builds, backups |
+//! | `distance/` | fewer trips to other nodes and regions |
+//! | `change_log/` | records for change streams |
+//! | `sequences/` | counters and transaction IDs |
 //! | `session_locks` | locks that outlive transactions |
-//! | `object_locks` | the gateway's lease, and locks on tables |
-//! | `notifications` | messages from committing transactions to listeners on any node |
-//! | `transaction_ids` | the IDs of transactions, and which of them a snapshot sees |
-//! | `lagged_snapshots` | snapshots slightly in the past, for `local_reads = regional` |
-//! | `snapshot_reads` | moves a snapshot whose reads the commit does not validate |
+//! | `object_locks/` | the gateway's lease, and locks on tables |
+//! | `notifications/` | messages from committing transactions to listeners on any node |
 
-mod absent_keys;
-mod backup;
 mod buffer;
 mod bulk;
-mod change_records;
-mod changed_rows;
+mod change_log;
 mod commit;
-mod confined_keys;
-mod constraint_reads;
-mod count_queues;
-pub(crate) mod counters;
+mod distance;
 mod fetch;
-pub(crate) mod fill;
-pub(crate) mod following_counters;
 mod forget;
-mod forwarding;
-mod held_snapshots;
-mod ingest;
 mod interface;
-mod lagged_snapshots;
-mod leaf;
-mod new_storage;
+mod isolation;
+mod large;
+pub(crate) mod loads;
 pub(crate) mod notifications;
 pub(crate) mod object_locks;
-mod optimistic_read;
-mod overlaid_rows;
-mod own_writes;
-mod packed_keys;
-mod page_writes;
 mod pages;
-mod prefetched_rows;
-mod private_spans;
-mod range_groups;
 mod reads;
-mod recording;
-mod row_locks;
+pub(crate) mod sequences;
 mod session_locks;
-mod snapshot_reads;
-mod spill;
-mod spilled_reads;
-mod storage_owners;
-mod transaction_ids;
-mod trips;
-mod unique_lookups;
-mod waits;
+mod snapshots;
 
 use std::future::Future;
 use std::pin::Pin;
@@ -114,16 +74,16 @@ use crate::request::Header;
 use crate::router::{Live, Route, Router};
 use buffer::WriteBuffer;
 use bulk::Bulk;
+use distance::forwarding::Probe;
+pub(crate) use distance::waits::Waits;
 use fetch::LockedRows;
-use forwarding::Probe;
 pub use interface::StatementState;
 use notifications::Notifications;
 use object_locks::GatewayLocks;
 use reads::ReadSet;
 pub(crate) use session_locks::OwnersLease;
 pub use session_locks::SessionLocks;
-use snapshot_reads::SnapshotReads;
-pub(crate) use waits::Waits;
+use snapshots::snapshot_reads::SnapshotReads;
 
 /// Bytes of one key with its value at most: what one proposal and one message between nodes carry well.
 const ENTRY_BYTES_MAX: usize = 16 << 20;
@@ -143,19 +103,19 @@ pub(crate) struct Gateway {
     pub owners: AtomicU32,
     pub lease: Arc<OwnersLease>,
     pub object_locks: GatewayLocks,
-    pub count_queues: count_queues::CountQueues,
-    pub pending_raises: following_counters::PendingRaises,
+    pub count_queues: sequences::count_queues::CountQueues,
+    pub pending_raises: sequences::following_counters::PendingRaises,
     pub notifications: Notifications,
     /// Locked after the lock table.
-    pub transaction_ids: Mutex<transaction_ids::IdTable>,
+    pub transaction_ids: Mutex<sequences::transaction_ids::IdTable>,
     pub waits: Waits,
     /// Commits that ended with [`KvError::Ambiguous`].
     pub unknown_commits: AtomicU64,
     /// Records of committed transactions whose intents are resolved (see `forget`).
     pub resolved: Mutex<Vec<(Key, AttemptId)>>,
     /// What its statements have just written in other regions.
-    pub own_writes: own_writes::OwnWrites,
-    pub range_groups: Mutex<range_groups::RangeGroups>,
+    pub own_writes: distance::own_writes::OwnWrites,
+    pub range_groups: Mutex<distance::range_groups::RangeGroups>,
 }
 
 meridian_clock::impl_auto_traits!(Send, Sync for Gateway {
@@ -211,23 +171,23 @@ pub struct Txn {
     newest_snapshot: Timestamp,
     /// Tells the garbage collector that the transaction reads at `read_ts`, until it is over.
     open: Option<Open>,
-    held_snapshots: held_snapshots::HeldSnapshots,
+    held_snapshots: snapshots::held_snapshots::HeldSnapshots,
     buffer: WriteBuffer,
     /// What `buffer` takes of the node's memory.
     buffer_charge: Charge,
     bulk: Option<Bulk>,
-    recording: Option<Box<recording::Recording>>,
-    unspilled: spill::Unspilled,
+    recording: Option<Box<change_log::recording::Recording>>,
+    unspilled: large::spill::Unspilled,
     /// A bulk load was part of this attempt, even if `bulk` has been taken to its end.
     wrote_bulk: bool,
     reads: ReadSet,
     snapshot_reads: SnapshotReads,
-    overlaid: overlaid_rows::OverlaidRows,
-    prefetched: Option<Box<prefetched_rows::PrefetchedRows>>,
+    overlaid: isolation::overlaid_rows::OverlaidRows,
+    prefetched: Option<Box<distance::prefetched_rows::PrefetchedRows>>,
     /// [`Txn::declare_private`]: the end of each span by its start.
     private_spans: std::collections::BTreeMap<Key, Key>,
-    new_storage: new_storage::NewStorage,
-    packed: packed_keys::PackedKeys,
+    new_storage: loads::new_storage::NewStorage,
+    packed: large::packed_keys::PackedKeys,
     /// The first row that was locked to be written, and had just been written by another transaction.
     contended: Option<Key>,
     /// The first snapshot up to which locked keys in other regions are known to be absent.
@@ -243,7 +203,7 @@ pub struct Txn {
     /// G3: the epoch of the gateway in which the transaction must commit.
     lease_epoch: Option<u64>,
     /// [`Txn::take_id`].
-    id: Option<Box<transaction_ids::IdEntry>>,
+    id: Option<Box<sequences::transaction_ids::IdEntry>>,
     /// [`Txn::guess`].
     guesses: bool,
     /// How many rows the transaction has used without having them confirmed.
@@ -273,7 +233,7 @@ pub struct Txn {
     /// [`Txn::require_unbroken_locks`].
     unbroken_locks: bool,
     /// The lock requests since the first savepoint, each with the position of the write buffer.
-    lock_log: Vec<(u64, row_locks::Logged)>,
+    lock_log: Vec<(u64, isolation::row_locks::Logged)>,
     /// An instant that is certainly before the last lock request was sent.
     lock_requested: Timestamp,
     /// R2: the previous holders of this transaction's locks have committed below this.
@@ -326,7 +286,7 @@ impl Txn {
             buffer_charge: Charge::default(),
             bulk: None,
             recording: None,
-            unspilled: spill::Unspilled::default(),
+            unspilled: large::spill::Unspilled::default(),
             wrote_bulk: false,
             reads: ReadSet::default(),
             snapshot_reads: SnapshotReads::default(),
@@ -598,7 +558,7 @@ impl Txn {
 
     /// Frees all locks of this attempt and forgets it. Whoever finishes the commit resolves its intents, if there are any; those of a bulk load that never got
     /// to its commit are removed here.
-    fn let_go(&mut self) -> row_locks::Release {
+    fn let_go(&mut self) -> isolation::row_locks::Release {
         self.new_storage = Default::default();
         self.abandon_bulk();
         self.discard_records();

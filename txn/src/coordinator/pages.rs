@@ -17,9 +17,9 @@ use meridian_clock::thresholds::{PAGE_BYTES, REQUEST_READ_BYTES, SCANS_PER_REQUE
 use meridian_storage::Span;
 
 use super::Txn;
+use super::distance::trips::send_read;
 use super::fetch::{LockedRows, range_scan};
-use super::row_locks::LockCheck;
-use super::trips::send_read;
+use super::isolation::row_locks::LockCheck;
 use crate::api::{KvError, Page, Scan};
 use crate::leaseholder::{covered, span_of};
 use crate::request::{Header, RangeScan, Request, Response, ScanReply};

@@ -16,8 +16,8 @@ use meridian_storage::mvcc::{AttemptId, Direction};
 use meridian_storage::{Key, Span};
 use rustc_hash::FxHashMap;
 
-use super::constraint_reads::ConstraintReads;
-use super::row_locks::{LockCheck, RowLock};
+use super::isolation::constraint_reads::ConstraintReads;
+use super::isolation::row_locks::{LockCheck, RowLock};
 use crate::api::{Columns, Known, LockStrength};
 use crate::digest::{self, Digest, UNTOUCHED};
 use crate::request::{PointRead, Reads, SpanRead, VersionId};

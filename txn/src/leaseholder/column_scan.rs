@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::Leaseholders;
 use super::cache::columns::{Known, Packed, Piece};
-use super::paced::gives_up;
+use super::disk::paced::gives_up;
 use super::range::RangeState;
 use super::stretch::{PAGE_TIME_MAX, Stretch, TIMED_ROWS, hash_output, rest};
 use crate::api::{KvError, Needs, Packer, Program};

@@ -21,9 +21,9 @@ use meridian_storage::mvcc::{self, AttemptId, Intent, IntentHead};
 use meridian_storage::{Key, Span};
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::concurrency::wait_timer::WaitTimer;
 use super::locks::Queued;
 use super::range::{Blocked, RangeState};
-use super::wait_timer::WaitTimer;
 use super::write::RESOLVE_MAX;
 use super::{Cluster, Known, Leaseholders};
 use crate::api::{KvError, LockStrength, LockWait, RetryCause};

@@ -1,90 +1,60 @@
 //! The leaseholder's side: what a range does with a request.
 //!
 //! ```text
-//!   range        one served range: mutex, latches, closed timestamp, a command from evaluation to applied
-//!   latches      short exclusion between requests
-//!   locks        the fair lock table, four strengths
-//!   cache        what is known of rows without the engine
-//!   settled      where there are no intents
-//!   recent       what was written lately, for validation
-//!   column_scan  a scan over blocks of columns
-//!   tscache      up to when each key has been read (T2, C2)
-//!   read         points, plain and locking; the past at any replica; validation (C3)
-//!   scan         scans, plain and locking
-//!   stretch      the rows of one scan
-//!   paced        the engine, for readers who must not take long
-//!   misses       what an evaluation did not find in memory; `disk_wait` has `read_pool` load it
-//!   write        one-phase commit, intents, resolution (C4, C8)
-//!   spill        writes and locks of a running transaction as intents; `spilled_reads` reads them back (W1–W4)
-//!   page_writes  the same for a page of rows that were not locked (W6, W7)
-//!   early_intents  how others read and lock beside those intents (W3, W5)
-//!   fill         entries of a new index, beside those who change its rows (F1)
-//!   export       versions for backups (B1); `change_buffer` spares its polls a scan
-//!   commit_entries  the positions of transactions in change streams (O2); `commit_poll` and `commit_index` find them (O3)
-//!   change_pieces   the recorded changes of those transactions
-//!   ingest       the rows of a restore (B2)
-//!   counters     numbers in order, given out from memory (S1–S5)
-//!   records      transaction records: staging, final states, pushes, recovery (C5–C7)
-//!   contention   waiting, and whom one does not wait for
-//!   touched      which keys a request is about
-//!   inventory    who holds and who waits, for people to see; locks of the dead go
-//!   gc           old versions and old records go; `gc_plan` says where to look
-//!   ahead        ranges that every replica can read now (A1 to A5)
-//!   merge        a range gets the keys of its neighbour
+//!   range         one served range: mutex, latches, closed timestamp, a command from evaluation to applied
+//!   latches       short exclusion between requests
+//!   locks         the fair lock table, four strengths
+//!   tscache       up to when each key has been read (T2, C2)
+//!   read          points, plain and locking; the past at any replica; validation (C3)
+//!   scan          scans, plain and locking; `stretch` has the rows of one, `column_scan` reads blocks of columns
+//!   write         one-phase commit, intents, resolution (C4, C8)
+//!   records       transaction records: staging, final states, pushes, recovery (C5–C7)
+//!   contention    waiting, and whom one does not wait for
+//!   counters      numbers in order, given out from memory (S1–S5)
+//!   cluster       what a leaseholder needs from other nodes
+//!   touched       which keys a request is about
+//!   inventory     who holds and who waits, for people to see; locks of the dead go
+//!   gc            old versions and old records go; `gc_plan` says where to look
+//!   ahead         ranges that every replica can read now (A1 to A5)
+//!   merge         a range gets the keys of its neighbour
+//!
+//!   cache/        what is known of rows without the engine
+//!   concurrency/  lock checks, contended rows, fairness for scans
+//!   disk/         keeps slow reads off the shared threads
+//!   bulk/         large transactions, loads, restores, index builds
+//!   change_log/   change streams
+//!   backup/       reads for backups
 //! ```
 //! Evaluation is synchronous and awaits nothing: it answers, or names what is in the way. [`Leaseholders::execute`] is the thin shell around it. It waits
 //! for what is in the way, evaluates again, proposes, waits with the latches held until the command is applied, and answers. An evaluation that turns out
 //! long is given up, and done again on a thread of its own (`paced`). One that would wait for a slow disk is done again once its blocks are loaded.
 
 mod ahead;
+mod backup;
+mod bulk;
 mod cache;
-mod change_buffer;
-mod change_pieces;
-mod changing_rows;
+mod change_log;
 mod cluster;
 mod column_scan;
-mod commit_entries;
-mod commit_index;
-mod commit_poll;
+mod concurrency;
 mod contention;
 mod counters;
-mod dead_runs;
-mod disk_wait;
-mod early_intents;
-mod eviction;
-mod export;
-mod fill;
+pub(crate) mod disk;
 mod gc;
 mod gc_plan;
-mod ingest;
-mod intent_free;
 mod inventory;
-mod last_commits;
 mod latches;
-mod lock_checks;
 mod locks;
 mod merge;
-mod misses;
-mod paced;
-mod page_writes;
 mod range;
 mod read;
-pub(crate) mod read_pool;
-mod recent;
 mod records;
-mod row_handover;
 mod scan;
-mod span_claims;
-mod spill;
-mod spilled_reads;
-mod stored_versions;
 mod stretch;
 #[cfg(test)]
 mod tests;
 mod touched;
 mod tscache;
-mod tscache_budget;
-mod wait_timer;
 mod write;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -112,18 +82,18 @@ use crate::read_counts::SpanCounts;
 use crate::request::{Header, PointGet, PointReply, RangeScan, Refusal, Request, Response, ScanReply, storage_error};
 use cache::{Cache, Memory};
 use counters::{Carried, Counters};
-use disk_wait::Loads;
+use disk::disk_wait::Loads;
+use disk::paced::Paced;
 use latches::LatchSpec;
 use locks::{Epochs, LockTable};
-use paced::Paced;
 use range::{After, Blocked, OnItsWay};
 use tscache::TimestampCache;
 use write::{Evaluated, Outcome};
 
 pub(crate) use ahead::Lead;
+pub(crate) use bulk::ingest::LOAD_AGE_MAX;
 pub use cache::budget::RowCacheUsage;
 pub(crate) use cluster::Cluster;
-pub(crate) use ingest::LOAD_AGE_MAX;
 pub(crate) use locks::conflicts;
 pub(crate) use range::RangeState;
 pub(crate) use read::raw_columns;
@@ -186,7 +156,7 @@ pub struct Leaseholders {
     unborn: Mutex<BTreeMap<RangeId, Arc<RangeState>>>,
     /// What was lately heard of transactions whose intents were met, so that the next intent of the same transaction costs no question.
     fates: Mutex<VecDeque<contention::Met>>,
-    reported: row_handover::ReportedCommits,
+    reported: concurrency::row_handover::ReportedCommits,
     /// For the caches of all ranges together.
     memory: Memory,
     /// Bytes in the change buffers of all ranges.

@@ -10,8 +10,8 @@ use meridian_storage::mvcc::{self, Direction, Intent, IntentHead, IntentReading,
 use meridian_storage::{Key, Reader, Span, StorageError};
 use tokio::time::Instant;
 
+use super::cache::dead_runs::{DeadRun, RunFinder, Skip};
 use super::cache::runs::Kept;
-use super::dead_runs::{DeadRun, RunFinder, Skip};
 use crate::api::{Handed, KvError, Program};
 use crate::digest::{self, Hasher};
 use crate::request::RangeScan;

@@ -21,7 +21,7 @@ use meridian_storage::{Key, Span};
 use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 
-use super::tscache_budget::{Charge, MarkBudget};
+use super::concurrency::tscache_budget::{Charge, MarkBudget};
 
 /// Points per generation and range.
 const POINTS_MAX: usize = 8192;

@@ -12,14 +12,14 @@ use meridian_storage::{Batch, Key, Span};
 use smallvec::SmallVec;
 
 use super::Leaseholders;
+use super::bulk::stored_versions::{Stored, stored_versions};
 use super::cache::Newest;
+use super::concurrency::lock_checks::check_held;
+use super::disk::misses::{self, OnMiss};
 use super::latches::LatchSpec;
-use super::lock_checks::check_held;
-use super::misses::{self, OnMiss};
 use super::range::{After, Blocked, LatchGuard, RangeState};
 use super::read::{raise, take_lock};
 use super::records::{record_latch, with_records};
-use super::stored_versions::{Stored, stored_versions};
 use crate::api::{KvError, RetryCause};
 use crate::request::{Header, Landing, ONE_PHASE_REACH, Reads, Refusal, Response, Write};
 

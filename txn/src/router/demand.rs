@@ -1,4 +1,4 @@
-//! Tells placement of the groups of ranges that transactions use together (`coordinator::range_groups`).
+//! Tells placement of the groups of ranges that transactions use together (`coordinator::distance::range_groups`).
 
 use std::collections::BTreeMap;
 

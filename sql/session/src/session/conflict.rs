@@ -60,9 +60,9 @@ pub(super) fn explain(error: SqlError, catalog: &CatalogSnapshot) -> SqlError {
             let sentence = |object: &str| format!("{detail}. This one waited for {object}.");
             match Place::find(catalog, &key, &[]) {
                 Some(place) => place.describe_in(error, |row| format!("{detail}. {row} is what this one waited for.")),
-                None => {
-                    error.detail(super::locking::describe(catalog, &key).map_or_else(|| format!("{detail}."), |object| sentence(&object)))
-                }
+                None => error.detail(
+                    super::isolation::locking::describe(catalog, &key).map_or_else(|| format!("{detail}."), |object| sentence(&object)),
+                ),
             }
         }
         _ => error,

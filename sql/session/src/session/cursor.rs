@@ -11,9 +11,9 @@ use meridian_clock::thresholds::CURSOR_SORT_ROWS;
 
 use super::Session;
 use super::api::{Executed, Field, Format, ResultSink};
-use super::current_row::{RowKey, with_row_key};
 use super::extended::{Portal, PortalState, plannable};
 use super::plan_cache::Planned;
+use super::portal::current_row::{RowKey, with_row_key};
 use super::run::Commit;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::RowBatch;

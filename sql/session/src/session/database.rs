@@ -15,9 +15,9 @@ use meridian_txn::api::{KvError, RetryCause, TxnOptions};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::audit::Witness;
+use super::access::audit::Witness;
 use super::extras::Extras;
-use super::peers::{OtherNodes, Roster};
+use super::monitoring::peers::{OtherNodes, Roster};
 use super::plan_cache::PlanCache;
 use super::settings::Settings;
 use super::upkeep::changes::Changes;
@@ -142,7 +142,7 @@ pub struct SessionEntry {
     /// Its named prepared statements.
     pub(crate) prepared: BTreeMap<String, PreparedStatement>,
     /// Its cursors.
-    pub(crate) cursors: super::portals::ListedCursors,
+    pub(crate) cursors: super::portal::portals::ListedCursors,
     /// Cancels the present statement.
     pub(crate) cancel: CancelToken,
 }
@@ -168,13 +168,13 @@ pub struct Database {
     pub catalog: CatalogStore,
     pub(super) system: Arc<SystemCatalog>,
     pub(super) plans: PlanCache,
-    pub(super) named_statements: super::named_statements::NamedStatements,
+    pub(super) named_statements: super::planning::named_statements::NamedStatements,
     pub(super) routines: super::routine::Pool,
     pub(super) entropy: Entropy,
     /// How often [`Database::new_generator`] was called.
     generators: AtomicU64,
     /// Latencies and server errors.
-    pub service_levels: super::telemetry::ServiceLevels,
+    pub service_levels: super::monitoring::telemetry::ServiceLevels,
     /// What was written since tables were analyzed.
     pub changes: Changes,
     /// Where queries spill.
@@ -189,9 +189,9 @@ pub struct Database {
     /// Where changes of schemas, roles and rights are written down.
     pub(super) witness: OnceLock<Arc<dyn Witness>>,
     /// New transactions that wait because the node is overloaded.
-    pub admission: super::admission_control::AdmissionControl,
+    pub admission: super::limits::admission_control::AdmissionControl,
     /// Statements that wait for a limit of their role.
-    pub role_queues: super::role_limits::RoleQueues,
+    pub role_queues: super::limits::role_limits::RoleQueues,
     /// Below it lie the files that COPY may use.
     pub(super) copy_dir: OnceLock<PathBuf>,
     pub(super) jobs: Arc<Jobs>,

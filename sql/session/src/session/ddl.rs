@@ -29,11 +29,11 @@ use super::Session;
 use super::analyze::SessionAnalyzer;
 use super::api::ResultSink;
 use super::database::SqlCounters;
-use super::ddl_locks::{DdlLocking, runs_query};
 use super::event_triggers::WatchedCommand;
+use super::isolation::retry::{RetryPoint, forced_conflict, is_conflict};
 use super::logical_replication::remove_slots_of;
-use super::retry::{RetryPoint, forced_conflict, is_conflict};
 use super::run::Commit;
+use super::schema::ddl_locks::{DdlLocking, runs_query};
 use super::transaction::BeginOptions;
 use super::upkeep::pin;
 use crate::catalog::companion::CompanionState;
@@ -77,7 +77,7 @@ impl Session {
             let message = format!("cannot execute {} in a read-only transaction", command_tag(ddl));
             return Err(SqlError::new(SqlState::READ_ONLY_SQL_TRANSACTION, message));
         }
-        if let Some(change) = super::default_zone::change_of(ddl) {
+        if let Some(change) = super::schema::default_zone::change_of(ddl) {
             return Box::pin(self.configure_default_zone(change, sink)).await;
         }
         let with_value = self.with_value(ddl)?;
@@ -269,7 +269,7 @@ impl Session {
             }
             break (changed, changes);
         };
-        let (db, with_dropped_values) = (self.db.clone(), super::dropped_values::tables(&changed.before, &changes));
+        let (db, with_dropped_values) = (self.db.clone(), super::schema::dropped_values::tables(&changed.before, &changes));
         db.check_archive_stores(&changes.new_confinements()).await?;
         self.note_altered(&changed, &changes);
         let txn = self.transaction();

@@ -9,14 +9,14 @@ use tokio::time::Instant;
 
 use super::api::{Executed, Field, Format, ResultSink, StatementDescription};
 use super::boxed::in_place;
-use super::filled_in::{contained, with_values};
 use super::forward::{Forwardable, Kind};
-use super::named_statements::{KeptStatement, is_prepared_alone};
 use super::plan_cache::Planned;
-use super::prepared_literals::PreparedLiterals;
+use super::planning::filled_in::{contained, with_values};
+use super::planning::named_statements::{KeptStatement, is_prepared_alone};
+use super::planning::prepared_literals::PreparedLiterals;
 use super::routine::CallQuery;
 use super::run::{Commit, Ran, Running, indeterminate, tag};
-use super::{Session, enter_for_bytes, redact, show};
+use super::{Session, access::redact, enter_for_bytes, show};
 use crate::error::{Result, SqlError, SqlState};
 
 use crate::front::{self, Ddl, Parsed};
@@ -130,7 +130,7 @@ pub(crate) struct Portal {
     /// What a cursor remembers beyond a portal.
     pub(super) cursor: Option<super::cursor::CursorState>,
     /// What it saw at Bind, unless Execute followed directly.
-    pub(super) snapshot: Option<super::portal_snapshot::PortalSnapshot>,
+    pub(super) snapshot: Option<super::portal::portal_snapshot::PortalSnapshot>,
     /// Keeps that snapshot readable.
     pub(super) snapshot_hold: meridian_txn::api::SnapshotHold,
     /// Tells it from another portal of the same name. Checkpoints hold a reference.

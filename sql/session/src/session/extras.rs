@@ -10,9 +10,9 @@ use meridian_storage::Key;
 use meridian_txn::Kv;
 use meridian_txn::api::{CountState, LockInfo, LockStrength, SessionId, Standing};
 
+use super::access::redact;
 use super::environment::kv_micros;
-use super::peers::Roster;
-use super::redact;
+use super::monitoring::peers::Roster;
 use super::settings;
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
 use crate::catalog::keys::sequence_key;
@@ -61,11 +61,11 @@ impl SystemExtras for Extras {
     }
 
     async fn local_reads(&self, catalog: &CatalogSnapshot, database: Oid) -> Vec<Vec<Datum>> {
-        super::local_reads_view::rows(&self.kv, catalog, database).await
+        super::monitoring::local_reads_view::rows(&self.kv, catalog, database).await
     }
 
     async fn jobs(&self, catalog: &CatalogSnapshot, rights: &Rights<'_>) -> Result<Vec<Vec<Datum>>> {
-        super::job_control::rows(&self.jobs, catalog, rights).await
+        super::monitoring::job_control::rows(&self.jobs, catalog, rights).await
     }
 
     async fn encryption(&self) -> Vec<(i32, Option<Tls>)> {

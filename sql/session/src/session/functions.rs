@@ -9,14 +9,14 @@ use meridian_txn::api::SessionId;
 use parking_lot::Mutex;
 
 use super::advisory::{self, Advisory};
-use super::blockers::Blockers;
 use super::cumulative::SessionStatistics;
 use super::database::Database;
 use super::forward::ProxyCall;
 use super::lending::Lent;
 use super::logical_replication::{Consumer, Recorders, SentMessages, SlotMoves, current_position, emit_message, read_changes};
+use super::monitoring::blockers::Blockers;
+use super::monitoring::peers::{Signal, Signalled};
 use super::notifications::Notifications;
-use super::peers::{Signal, Signalled};
 use super::settings::Settings;
 use crate::cancel::CancelToken;
 use crate::catalog::descriptor::Oid;
@@ -69,7 +69,7 @@ pub(crate) struct SessionFunctions {
     pub(super) sent_messages: SentMessages,
     pub(super) recorders: Recorders,
     /// The snapshots that the transaction, or the last replication command, has exported.
-    pub(super) exported: Vec<Arc<super::history_access::ExportedSnapshot>>,
+    pub(super) exported: Vec<Arc<super::access::history_access::ExportedSnapshot>>,
     uuids: UuidV7Sequence,
     uuid_rng: meridian_clock::Rng,
 }
@@ -285,7 +285,7 @@ impl ExecutorFunctions for SessionFunctions {
             return Ok(last.name.clone());
         }
         let name = crate::exec::snapshot::new_name(at, self.db.kv.version().get(), &mut self.uuid_rng);
-        let snapshot = Arc::new(super::history_access::ExportedSnapshot { name: name.clone(), at, database: self.database });
+        let snapshot = Arc::new(super::access::history_access::ExportedSnapshot { name: name.clone(), at, database: self.database });
         self.db.roster.exports.add(&snapshot);
         self.exported.push(snapshot);
         Ok(name)
@@ -402,8 +402,8 @@ impl ExecutorFunctions for SessionFunctions {
                 let caller = (self.role, self.database, self.pid);
                 Box::pin(super::logical_replication::call_function(&self.db, caller, name, args, &mut self.slot_moves)).await
             }
-            (name, [Datum::Int8(id)]) if let Some(command) = super::job_control::command_of(name) => {
-                Box::pin(super::job_control::apply(&self.db, (self.role, self.database), command, *id)).await
+            (name, [Datum::Int8(id)]) if let Some(command) = super::monitoring::job_control::command_of(name) => {
+                Box::pin(super::monitoring::job_control::apply(&self.db, (self.role, self.database), command, *id)).await
             }
             ("meridian_reload_schedule", [schedule]) => {
                 self.changes_schedules = true;

@@ -1,138 +1,75 @@
 //! One client's session: what `server` talks to.
 //!
 //! ```text
-//!   api            the seam to the wire: results, fields, how an Execute ended
-//!   entry_points   the asynchronous methods that other crates call
-//!   database       what the sessions of a gateway share: catalog, plan cache, counters, the list of sessions
-//!   settings       SET, SHOW, RESET
-//!   temporary      temporary tables at the end of a transaction
-//!   transaction    BEGIN to COMMIT: savepoints, isolation, failed blocks
-//!   run            one planned statement: execution, retries inside the server, the reply rule for rows
-//!   retry          when work runs again inside the server; checkpoint, cursor_marks: the state that it returns to
-//!   plan_snapshot  a plan reads only what its snapshot has
-//!   catalog_view   the catalog that a transaction sees, and when its snapshot moves to a newer one
-//!   past           snapshots that are given as a time, and databases that were dropped since
-//!   stale_reads    the snapshot of a read with bounded staleness; cut_off: logins in a region that reaches no other
-//!   locking        locks on tables; ddl_locks: those of schema changes; lock_table: LOCK TABLE
-//!   conflict       40001 and 40P01 in words
-//!   error_redaction   removes row values from errors for roles that may not read them
-//!   simple         query strings, and every statement kind's way
-//!   extended       Parse, Bind, Describe, Execute, Close, Sync
-//!   cursor         DECLARE, FETCH, MOVE, CLOSE
-//!   ddl analyze    schema changes and the work on rows they need; the binder for them
-//!   clear_database   who is connected to a database that is dropped
-//!   block          DO: procedural blocks
-//!   routine        functions, procedures and triggers of users
-//!   forward        calls that run at the node that leads their rows
-//!   filled_in      queries that are kept as text, with values for parameters and variables
-//!   copy explain show   COPY, EXPLAIN, SHOW and the other statements that make rows themselves
-//!   regions        SHOW REGIONS and its like
-//!   region_lag     snapshots and answers under `local_reads = regional`
-//!   functions      functions that act on the session: set_config, pg_sleep, …
-//!   cumulative     statistics of statements, databases and tables; progress; the log of slow statements
-//!   range_names    tables and keys in SHOW RANGES
-//!   peers          sessions of all nodes: seen, cancelled, ended
-//!   admission    who may have a session, and what it begins with
-//!   login audit redact   what authentication asks of a role; who hears of schema changes; passwords taken out of what others see
-//!   admission_control   the queue of new transactions on an overloaded node
-//!   role_limits    limits by role on concurrent statements and their rate
-//!   telemetry span_text sql_comment   latency histograms and trace spans
-//!   advisory       advisory locks
-//!   memory_admission  what a statement reserves before it runs
-//!   portals        open portals and cursors, by name
-//!   notifications  LISTEN, UNLISTEN and NOTIFY
-//!   logical_replication   change streams and subscriptions
-//!   upkeep         a node's background tasks, and the handlers of jobs; job_control: the view and the functions for jobs
-//!   plan_cache     plans by text
-//!   named_statements   shared syntax trees of prepared statements, and their eviction
-//!   auto_parameterize generic_plan   one plan for texts that differ only in their literals
-//!   custom_plan    plans for particular values of parameters
+//!   api                  the seam to the wire: results, fields, how an Execute ended
+//!   entry_points         the asynchronous methods that other crates call
+//!   database             what the sessions of a gateway share: catalog, plan cache, counters, the list of sessions
+//!   simple extended      query strings; Parse, Bind, Describe, Execute, Close, Sync
+//!   transaction          BEGIN to COMMIT: savepoints, isolation, failed blocks
+//!   run                  one planned statement: execution, retries inside the server, the reply rule for rows
+//!   environment lending  what an execution is lent; background: the same for jobs
+//!   conflict             40001 and 40P01 in words
+//!   plan_cache           plans by text
+//!   settings             SET, SHOW, RESET
+//!   cursor               DECLARE, FETCH, MOVE, CLOSE
+//!   ddl analyze          schema changes and their work on rows; the binder for them
+//!   copy explain show    COPY, EXPLAIN, SHOW and the other statements that make rows themselves
+//!   functions            functions that act on the session: set_config, pg_sleep, …
+//!   advisory             advisory locks
+//!   notifications        LISTEN, UNLISTEN and NOTIFY
+//!
+//!   access/              logins, audit and redaction
+//!   limits/              admission control, role limits, timeouts
+//!   planning/            generic and custom plans, prepared statements
+//!   isolation/           catalog views, table locks, snapshots, retries
+//!   portal/              portals and the state of cursors
+//!   schema/              particular schema changes; event_triggers/ fires around them
+//!   routine/ block/      functions, procedures and triggers of users; DO and CALL
+//!   forward/             calls that run at the node that leads their rows
+//!   monitoring/          sessions, logs, traces and ranges for operators; cumulative/ has statistics
+//!   logical_replication/ change streams and subscriptions
+//!   upkeep/              a node's background tasks, and the handlers of jobs
 //! ```
 
-mod admission;
-pub(crate) mod admission_control;
+pub mod access;
 mod advisory;
 mod analyze;
 pub mod api;
-pub mod audit;
-mod auto_parameterize;
 mod background;
 mod block;
-mod blockers;
 mod boxed;
-mod catalog_view;
-mod checkpoint;
-mod clear_database;
 mod conflict;
 mod copy;
 mod cumulative;
-mod current_row;
 mod cursor;
-mod cursor_marks;
-mod custom_plan;
-mod cut_off;
 mod database;
 mod ddl;
-mod ddl_locks;
-mod default_zone;
-mod dropped_values;
-mod empty_table;
 mod entry_points;
 mod environment;
-mod error_redaction;
 mod event_triggers;
-mod execute_arguments;
 mod explain;
 mod extended;
 mod extras;
-mod filled_in;
 mod forward;
 mod functions;
-mod generic_plan;
-mod history_access;
-mod hot_ranges;
-mod hot_statements;
-mod job_control;
+mod isolation;
 mod lending;
-mod local_reads_view;
-mod lock_table;
-mod locking;
+pub(crate) mod limits;
 pub mod logical_replication;
-pub mod login;
-mod memory_admission;
-mod named_statements;
+pub mod monitoring;
 mod notifications;
-mod past;
-pub mod peers;
 mod plan_cache;
-mod plan_snapshot;
-mod portal_snapshot;
-mod portals;
-mod prepared_literals;
-mod range_names;
-pub mod redact;
-mod region_lag;
-mod regions;
-mod retry;
-pub(crate) mod role_limits;
+mod planning;
+mod portal;
 mod routine;
 mod run;
+mod schema;
 pub mod settings;
 mod show;
 mod simple;
-mod span_text;
-mod sql_comment;
-mod stale_reads;
-mod starvation;
-mod statement_log;
 mod statistics;
-pub mod telemetry;
-mod temporary;
-mod timeouts;
 mod transaction;
-mod triggers;
 pub mod upkeep;
-mod xmin;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -155,7 +92,7 @@ use environment::Environment;
 use extended::Portal;
 pub use extended::RESULT_TYPE_CHANGED;
 pub use forward::Backups;
-use named_statements::KeptStatement;
+use planning::named_statements::KeptStatement;
 use settings::Settings;
 use transaction::OpenTransaction;
 
@@ -193,19 +130,19 @@ pub struct Session {
     local_settings: BTreeMap<String, String>,
     /// Shared with checkpoints.
     statements: Arc<BTreeMap<String, KeptStatement>>,
-    portals: portals::Portals,
+    portals: portal::portals::Portals,
     /// Portals that the running statement has closed, and that a retry opens again.
     closed_portals: Vec<Portal>,
     /// Texts of BEGIN, COMMIT and ROLLBACK that the client has sent, parsed.
     transaction_commands: Vec<Arc<crate::front::Parsed>>,
     cancel: CancelToken,
-    deadlines: timeouts::Deadlines,
-    limits: role_limits::SessionLimits,
-    open_changes: Vec<audit::OpenChange>,
+    deadlines: limits::timeouts::Deadlines,
+    limits: limits::role_limits::SessionLimits,
+    open_changes: Vec<access::audit::OpenChange>,
     /// While a schema change runs: the relations whose row placement it has to settle.
     altered: Option<meridian_sql_ddl::Altered>,
-    database_spans: stale_reads::DatabaseSpans,
-    lag: region_lag::RegionLag,
+    database_spans: isolation::stale_reads::DatabaseSpans,
+    lag: isolation::region_lag::RegionLag,
     /// Extended-protocol messages have come since the last Sync.
     in_pipeline: bool,
     /// The running statement is a [`Session::monitoring_query`].
@@ -259,11 +196,11 @@ impl Drop for Session {
 impl Session {
     async fn open_session(db: Arc<Database>, start: SessionStart, pid: i32) -> Result<Self> {
         let snapshot = db.catalog_for_login().await?;
-        let (role, database) = admission::admitted(&snapshot, &start)?;
+        let (role, database) = access::admission::admitted(&snapshot, &start)?;
         db.check_limits(role, database).await?;
         let mut session = Session::open_admitted(db, &snapshot, (role, database), &start, pid)?;
         if session.replication.is_none() {
-            session.lag = region_lag::RegionLag::of_client(&session.db, database.id, session.env.view.region());
+            session.lag = isolation::region_lag::RegionLag::of_client(&session.db, database.id, session.env.view.region());
         }
         Ok(session)
     }
@@ -275,9 +212,9 @@ impl Session {
         start: &SessionStart,
         pid: i32,
     ) -> Result<Self> {
-        let mut settings = admission::settings_of(catalog, role, database, start)?;
+        let mut settings = access::admission::settings_of(catalog, role, database, start)?;
         settings.force("node_id", &db.kv.node().0.to_string());
-        settings.force(LOCALITY_SETTING, &regions::own_locality(&db.kv));
+        settings.force(LOCALITY_SETTING, &monitoring::regions::own_locality(&db.kv));
         let (collate, ctype) = database.locale_names();
         settings.force("lc_collate", collate);
         settings.force("lc_ctype", ctype);
@@ -305,7 +242,7 @@ impl Session {
             with_temporary: None,
             transaction_commands: Vec::new(),
             deadlines: Default::default(),
-            limits: role_limits::SessionLimits::new(role),
+            limits: limits::role_limits::SessionLimits::new(role),
             open_changes: Vec::new(),
             altered: None,
             database_spans: Default::default(),
@@ -376,7 +313,7 @@ impl Session {
     pub fn idle_timeout_error(&self) -> SqlError {
         match self.status() {
             TransactionStatus::Idle => SqlError::new(SqlState::of("57P05"), "terminating connection due to idle-session timeout"),
-            _ if self.is_out_of_transaction_time() => timeouts::transaction_timed_out(),
+            _ if self.is_out_of_transaction_time() => limits::timeouts::transaction_timed_out(),
             _ => {
                 let message = "terminating connection due to idle-in-transaction timeout";
                 SqlError::new(SqlState::IDLE_IN_TRANSACTION_SESSION_TIMEOUT, message)
@@ -440,7 +377,7 @@ impl Session {
     /// A statement begins: others can see it, and cancel it.
     fn begin_activity(&mut self, text: &str) {
         #[cfg(debug_assertions)]
-        meridian_clock::polls::working_on(&redact::shown(text, 800));
+        meridian_clock::polls::working_on(&access::redact::shown(text, 800));
         self.cancel.reset();
         self.env.routines.forget_calls();
         let started = Instant::now();

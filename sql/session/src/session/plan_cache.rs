@@ -16,8 +16,8 @@ use parking_lot::Mutex;
 
 use super::api::Field;
 use super::cumulative::PlanIdentity;
-use super::custom_plan::CustomPlans;
-use super::named_statements::BYTES_PER_TEXT_BYTE;
+use super::planning::custom_plan::CustomPlans;
+use super::planning::named_statements::BYTES_PER_TEXT_BYTE;
 use crate::catalog::descriptor::Oid;
 use crate::catalog::objects::Kind;
 use crate::catalog::snapshot::{Basis, CatalogSnapshot};
@@ -82,7 +82,7 @@ pub(crate) struct Planned {
     /// Plans for particular values of the parameters.
     pub custom_plans: CustomPlans,
     /// The row of its `WHERE CURRENT OF`, if other transactions may have deleted that.
-    pub(super) unlocked_row: Option<Box<super::current_row::UnlockedRow>>,
+    pub(super) unlocked_row: Option<Box<super::portal::current_row::UnlockedRow>>,
     /// What statement statistics know it by.
     pub(super) identity: PlanIdentity,
     /// What the executor has derived from it, at its first run.
@@ -133,7 +133,7 @@ impl Planned {
 
     /// The estimated memory of its operators. `None` if none of them buffers rows.
     pub(super) fn buffered_bytes(&self) -> Option<usize> {
-        *self.buffered_bytes.get_or_init(|| super::memory_admission::buffered_bytes(&self.prepared.plan))
+        *self.buffered_bytes.get_or_init(|| super::limits::memory_admission::buffered_bytes(&self.prepared.plan))
     }
 
     /// Whether the same plan would come of planning with `catalog`.

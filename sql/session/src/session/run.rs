@@ -12,15 +12,15 @@ use meridian_clock::heavy;
 use meridian_storage::Key;
 use meridian_txn::api::{Isolation, KvError, ObjectLock, RetryCause, SnapshotHold, View};
 
+use super::access::error_redaction::reveal_row_values;
 use super::api::{Field, Format, ResultSink};
 use super::database::SqlCounters;
 use super::environment::{Environment, Names};
-use super::error_redaction::reveal_row_values;
+use super::isolation::retry::{RetryPoint, forced_conflict};
 use super::lending::Lender;
 use super::plan_cache::{PlanKey, Planned};
-use super::plan_snapshot::StatementSnapshot;
-use super::retry::{RetryPoint, forced_conflict};
-use super::{Session, starvation};
+use super::planning::plan_snapshot::StatementSnapshot;
+use super::{Session, isolation::starvation};
 use crate::catalog::descriptor::Oid;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::uses;
@@ -120,7 +120,7 @@ impl Session {
 
     async fn plan_in_snapshot(&mut self, parsed: &Parsed, declared: &[Option<DataType>], cache: bool) -> Result<Arc<Planned>> {
         let catalog = self.catalog().await?;
-        if let Some(cursor) = super::current_row::cursor_of(parsed) {
+        if let Some(cursor) = super::portal::current_row::cursor_of(parsed) {
             return Box::pin(self.plan_at_current_row(&catalog, parsed, declared, cursor)).await.map(Arc::new);
         }
         let mut key = PlanKey::new(parsed.text(), declared, &self.env.plan_environment);
@@ -179,7 +179,7 @@ impl Session {
         let (prepared, uses) = uses::of(|| plan::prepare_for(parsed, &cx, &mut types, fraction));
         let mut prepared = prepared?;
         check_temporary_types(catalog, &prepared.relations)?;
-        super::locking::add_sequences(&mut prepared, catalog, &uses);
+        super::isolation::locking::add_sequences(&mut prepared, catalog, &uses);
         let parameters = types.iter().enumerate().map(|(n, ty)| ty.ok_or_else(|| indeterminate(n))).collect::<Result<Vec<_>>>()?;
         let fields = prepared.returns_rows.then(|| fields_of(&prepared));
         let light = is_light(&prepared.plan);
@@ -505,7 +505,7 @@ impl Session {
         if let Some(locks) = running.uses.take() {
             // The caller cannot plan again. It has usually taken the locks when it planned.
             if self.lock_for_statement(&locks).await? {
-                return Err(super::catalog_view::snapshot_too_old());
+                return Err(super::isolation::catalog_view::snapshot_too_old());
             }
             self.transaction().note_reads(&running.relations, &running.whole_rows, running.searches_vectors);
         }

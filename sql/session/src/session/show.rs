@@ -8,7 +8,7 @@ use meridian_txn::api::RangeInfo;
 use sqlparser::ast;
 
 use super::api::{Field, Format, ResultSink};
-use super::range_names::RangeNames;
+use super::monitoring::range_names::RangeNames;
 use super::settings::Settings;
 use super::transaction::{BeginOptions, level, level_named};
 use super::{Session, settings};
@@ -46,8 +46,8 @@ pub(super) fn fields(session: &Session, parsed: &Parsed) -> Option<Arc<[Field]>>
         Statement::Explain(options, _) => Some(super::explain::fields(options)),
         Statement::ShowCreateTable(_) => Some(create_table_fields()),
         Statement::ShowRanges { .. } => Some(range_fields()),
-        Statement::ShowRegions(shown) => Some(super::regions::fields(shown)),
-        Statement::ShowHotRanges => Some(super::hot_ranges::fields()),
+        Statement::ShowRegions(shown) => Some(super::monitoring::regions::fields(shown)),
+        Statement::ShowHotRanges => Some(super::monitoring::hot_ranges::fields()),
         Statement::Fetch(fetch) if !fetch.move_only => session.portals.get(&fetch.cursor).and_then(|p| p.fields.clone()),
         _ => None,
     }

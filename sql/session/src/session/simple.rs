@@ -13,7 +13,7 @@ use super::forward::{Forwardable, Kind};
 use super::plan_cache::{Found, Planned};
 use super::routine::CallQuery;
 use super::run::{Commit, Ran, tag};
-use super::{Session, enter_for_bytes, redact};
+use super::{Session, access::redact, enter_for_bytes};
 use crate::error::{Result, SqlError, SqlState};
 use crate::front::statement::{GrantTarget, RightsStatement, RoleOption};
 use crate::front::{self, Parsed, QueryString, Transaction};

@@ -14,14 +14,14 @@ use meridian_txn::{ObjectLocks, Txn};
 
 use super::Session;
 use super::api::ResultSink;
-use super::catalog_view::CatalogView;
-use super::checkpoint::TransactionState;
 use super::database::SqlCounters;
-use super::ddl_locks::DdlLocking;
 use super::environment::ShownModes;
-use super::portal_snapshot::PortalSnapshot;
-use super::stale_reads::Staleness;
-use super::telemetry::CommitObservation;
+use super::isolation::catalog_view::CatalogView;
+use super::isolation::checkpoint::TransactionState;
+use super::isolation::stale_reads::Staleness;
+use super::monitoring::telemetry::CommitObservation;
+use super::portal::portal_snapshot::PortalSnapshot;
+use super::schema::ddl_locks::DdlLocking;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::store::CatalogChanges;
 use crate::error::{Result, SqlError, SqlState};
@@ -95,7 +95,7 @@ pub(super) struct NamedSavepoint {
     kv: Savepoint,
     state: TransactionState,
     /// Portals there were: later ones go with what the savepoint takes back.
-    portals: super::portals::PortalMarks,
+    portals: super::portal::portals::PortalMarks,
     /// How many advisory locks the transaction had taken.
     locks: usize,
     /// How many object locks.
@@ -337,7 +337,7 @@ impl Session {
             let message = "a snapshot-importing transaction must have isolation level SERIALIZABLE or REPEATABLE READ";
             return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message));
         }
-        if super::past::is_absolute_time(name) {
+        if super::isolation::past::is_absolute_time(name) {
             return Ok(BeginOptions { as_of: Some(self.snapshot_at_time(name).await?), ..BeginOptions::default() });
         }
         // Who has exported it has answered, so its time has come everywhere.

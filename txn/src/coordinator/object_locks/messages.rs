@@ -15,7 +15,7 @@ use super::table::{Holder, Progress, Request, Update};
 use super::{State, relay};
 use crate::api::{LOCKS_SHOWN_MAX, ObjectLock, ObjectLockInfo};
 use crate::attempt;
-use crate::coordinator::{Gateway, notifications, transaction_ids};
+use crate::coordinator::{Gateway, notifications, sequences::transaction_ids};
 use crate::request::Envelope;
 use crate::router::ObjectLockService;
 

@@ -13,7 +13,7 @@ use meridian_clock::Timestamp;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
 
-use crate::leaseholder::dead_runs::{DeadRun, Skip};
+use crate::leaseholder::cache::dead_runs::{DeadRun, Skip};
 
 /// At least this many dead rows must stand in front of a live one to be noted.
 pub(crate) const DEAD_MIN: usize = 4;

@@ -1,12 +1,15 @@
 //! What a leaseholder knows of the rows of a range without asking the engine, which costs twenty times as much.
 //!
 //! ```text
-//!   rows      single rows that are read again and again, or written
-//!   runs      neighbouring rows, packed: points, look-ups in an index, short scans
-//!   dead      spans in which every row is deleted: reads begin behind them
-//!   gaps      spans without any version: where rows with ascending keys are inserted
-//!   columns   neighbouring rows as blocks of columns, for programs that aggregate
-//!   budget    the memory that the caches of all ranges of a node share
+//!   rows         single rows that are read again and again, or written
+//!   runs         neighbouring rows, packed: points, look-ups in an index, short scans
+//!   dead         spans in which every row is deleted: reads begin behind them
+//!   dead_runs    the runs of deleted rows that a scan steps over
+//!   gaps         spans without any version: where rows with ascending keys are inserted
+//!   intent_free  a span without intents
+//!   columns      neighbouring rows as blocks of columns, for programs that aggregate
+//!   budget       the memory that the caches of all ranges of a node share
+//!   eviction     what leaves the caches, and when
 //! ```
 //! **The contract.** What is kept of a key is what the engine has of it, and there is no intent on it, at every moment at which nobody holds a write latch there. So whoever holds the range's
 //! mutex, meets no write latch and has raised the timestamp cache (C2) is answered from here as the engine would answer.
@@ -26,7 +29,10 @@
 pub mod budget;
 pub mod columns;
 pub mod dead;
+pub(super) mod dead_runs;
+pub(super) mod eviction;
 pub mod gaps;
+pub(super) mod intent_free;
 pub mod rows;
 pub mod runs;
 
@@ -42,7 +48,7 @@ use self::dead::DeadSpans;
 use self::gaps::Gaps;
 use self::rows::{RowCache, Ticket};
 use self::runs::Runs;
-use super::tscache_budget::MarkBudget;
+use super::concurrency::tscache_budget::MarkBudget;
 use crate::config::CacheKind;
 
 /// Up to this many bytes are freed at once, though others may wait for the mutex that is held meanwhile. More is freed on a thread of its own.

@@ -1,4 +1,4 @@
-//! Raises a counter past a number that another counter has given out (S6, `coordinator::following_counters`).
+//! Raises a counter past a number that another counter has given out (S6, `coordinator::sequences::following_counters`).
 //!
 //! A raise takes the numbers up to there and discards them. So S1 to S4 hold as for any other request, and the counter keeps its increment.
 //! It also ends the last taker's right to give numbers back (S5), which could return the counter below that number.

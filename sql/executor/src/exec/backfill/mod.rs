@@ -4,7 +4,7 @@
 //!   all rows, in the order in which they lie ──▶ their entries ──▶ sorted ──▶ written in the order of the index, many a step
 //! ```
 //! [`fill`] does that online, beside those who change rows. Writers already maintain the index, readers do not use it yet, and nothing is locked.
-//! `meridian_txn`'s `leaseholder::fill` explains why the two cannot disagree: an entry is written only if nobody has touched its key since the snapshot
+//! `meridian_txn`'s `leaseholder::bulk::fill` explains why the two cannot disagree: an entry is written only if nobody has touched its key since the snapshot
 //! in which its row was read. In a unique index, the key may have been touched for the sake of another row. The rows of such entries are read once more,
 //! some at a time, in transactions that lock them ([`try_backfill_rows`]).
 //!

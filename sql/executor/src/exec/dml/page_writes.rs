@@ -1,4 +1,4 @@
-//! A large UPDATE or DELETE locks and writes whole pages at their leaseholders (W6 and W7, `txn/src/coordinator/page_writes.rs`).
+//! A large UPDATE or DELETE locks and writes whole pages at their leaseholders (W6 and W7, `txn/src/coordinator/large/page_writes.rs`).
 //!
 //! ```text
 //!   first rows     the ordinary operator: each row is locked, and its writes are buffered

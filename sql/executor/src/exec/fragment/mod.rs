@@ -13,7 +13,7 @@
 //!   pipeline   the operators of those steps                 outputs         keeps those rows at their producer
 //!   worker     runs the fragments of any gateway            index_entries   fragments of an index build
 //! ```
-//! A fragment reads through a leaf transaction (E1 to E3, `txn/src/coordinator/leaf.rs`), and answers with all of its rows or none.
+//! A fragment reads through a leaf transaction (E1 to E3, `txn/src/coordinator/snapshots/leaf.rs`), and answers with all of its rows or none.
 //!
 //! **(E4) The gateway runs every fragment that has no complete answer**, in the statement's own transaction. With exchanges it runs the whole plan. That
 //! covers lost nodes, spans with own writes, large results and errors, so a client gets the errors that it would get without fragments.

@@ -28,7 +28,7 @@ use super::Session;
 use super::api::Field;
 use super::api::ResultSink;
 use super::database::SqlCounters;
-use super::retry::{forced_conflict, is_conflict};
+use super::isolation::retry::{forced_conflict, is_conflict};
 use super::routine::{CallQuery, Control};
 use super::settings::boolean;
 use crate::error::{Result, SqlError, SqlState};

@@ -13,7 +13,7 @@ use crate::catalog::descriptor::Oid;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{SqlError, SqlState};
 use crate::session::environment::kv_micros;
-use crate::session::peers::Roster;
+use crate::session::monitoring::peers::Roster;
 use crate::system_catalog::report::{Report, StatementKey, Topic};
 use crate::types::Datum;
 

@@ -6,7 +6,7 @@
 //! Both come from one pass over the tokens, without parsing. The id ignores case, spacing and comments, and treats a constant like a parameter. So a text, its
 //! template (`auto_parameterize`) and its prepared form have the same id, on every node.
 
-use crate::session::redact::{self, Kind};
+use crate::session::access::redact::{self, Kind};
 
 /// Bytes of a statement that its query id covers.
 pub(super) const HASHED_BYTES_MAX: usize = 64 << 10;

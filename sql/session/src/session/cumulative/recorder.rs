@@ -16,10 +16,10 @@ use crate::exec::monitor::SessionMonitor;
 use crate::front::{self, Parsed};
 use crate::functions::SessionView;
 use crate::session::extended::Statement;
+use crate::session::monitoring::statement_log::LockWatch;
 use crate::session::plan_cache::Planned;
 use crate::session::settings::Reporting;
-use crate::session::statement_log::LockWatch;
-use crate::session::{Database, Session, redact};
+use crate::session::{Database, Session, access::redact};
 use crate::system_catalog::report::{StatementKey, nanos};
 
 /// Different statements that a session counts by itself before it drains its slot.

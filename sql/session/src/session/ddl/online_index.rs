@@ -24,9 +24,9 @@ use crate::exec::backfill::{FillState, resume_fill};
 use crate::front::statement::CreateIndex;
 use crate::rights::Rights;
 use crate::session::Session;
-use crate::session::ddl_locks::DdlLocking;
 use crate::session::event_triggers::WatchedCommand;
 use crate::session::run::Commit;
+use crate::session::schema::ddl_locks::DdlLocking;
 use crate::session::transaction::BeginOptions;
 
 /// A write-only index that is being filled.

@@ -11,7 +11,7 @@ use crate::functions::Volatility;
 use crate::rights::Rights;
 use crate::rights::check::refused;
 use crate::session::Session;
-use crate::session::plan_snapshot::StatementSnapshot;
+use crate::session::planning::plan_snapshot::StatementSnapshot;
 use crate::session::settings::Identity;
 
 /// What was in force before.

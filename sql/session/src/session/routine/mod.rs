@@ -70,9 +70,9 @@ pub(crate) struct Routines {
     /// The relations of the statements that have called the routines in progress.
     pub(super) in_use: Vec<Arc<[Oid]>>,
     /// The snapshot of [`Self::frozen`] with its catalog, if that is known.
-    pub(super) frozen_snapshot: Option<super::plan_snapshot::StatementSnapshot>,
+    pub(super) frozen_snapshot: Option<super::planning::plan_snapshot::StatementSnapshot>,
     /// The snapshot of the statement that is computing a batch, for the functions that it calls.
-    pub(super) caller: Option<super::plan_snapshot::StatementSnapshot>,
+    pub(super) caller: Option<super::planning::plan_snapshot::StatementSnapshot>,
     /// The transition tables of the innermost routine, if it runs as a trigger that has some.
     pub(super) transition: Option<Arc<TransitionNames>>,
     /// [`Routine::fixed_release`] of the innermost routine.

@@ -19,7 +19,7 @@ use crate::rights::check::refused;
 use crate::rights::settings::is_limit;
 
 /// Settings with one value for the whole cluster.
-const OF_CLUSTER: &[&str] = &[crate::session::cut_off::SETTING, "max_slot_wal_keep_size"];
+const OF_CLUSTER: &[&str] = &[crate::session::access::cut_off::SETTING, "max_slot_wal_keep_size"];
 /// Settings of superusers that PostgreSQL 15 lacks, or has only with an extension.
 const OF_SUPERUSERS: &[&str] = &[
     "event_triggers",

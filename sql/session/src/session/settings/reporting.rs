@@ -1,4 +1,4 @@
-//! The settings that say what a session logs (`session/statement_log.rs`), and what the statistics views show of it.
+//! The settings that say what a session logs (`session/monitoring/statement_log.rs`), and what the statistics views show of it.
 
 use std::time::Duration;
 

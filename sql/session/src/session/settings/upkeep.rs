@@ -8,7 +8,7 @@ use crate::statistics::DEFAULT_TARGET;
 
 /// The settings, by name.
 const OF_SERVER: [&str; 5] = [
-    crate::session::cut_off::SETTING,
+    crate::session::access::cut_off::SETTING,
     "autovacuum",
     "autovacuum_analyze_scale_factor",
     "autovacuum_analyze_threshold",

@@ -17,7 +17,7 @@ use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError, SqlState};
 use crate::functions::quote_literal;
 use crate::session::api::{Field, ResultSink, SessionStart, TransactionStatus};
-use crate::session::{Database, Session, redact};
+use crate::session::{Database, Session, access::redact};
 use crate::types::{Datum, Io};
 
 /// Rows that `cron.job_run_details` keeps.

@@ -1,0 +1,28 @@
+//! Snapshots slightly in the past, which the replicas of the gateway's region can serve (`local_reads = regional`).
+//!
+//! The caller chooses the timestamp, and waits out the lag before it answers (RL1 to RL5). A transaction with such a snapshot behaves like one that
+//! began earlier and was stalled, with two exceptions. It commits above the present. And its snapshot never falls below an earlier one, a version that
+//! it has seen, or the previous holders of its row locks (R2).
+//!
+//! Restarts, and the statements that check constraints, read the present.
+
+use meridian_clock::Timestamp;
+
+use crate::coordinator::{Txn, snapshot};
+
+impl Txn {
+    /// [`Txn::begin_statement`], but READ COMMITTED reads at `lagged`.
+    pub fn begin_lagged_statement(&mut self, lagged: Timestamp) {
+        self.start_statement(|txn| txn.lagged_snapshot(lagged));
+    }
+
+    /// [`Txn::look_now`], but the transaction reads at `lagged`.
+    pub fn look_at_lagged(&mut self, lagged: Timestamp) {
+        self.replace_snapshot(|txn| txn.lagged_snapshot(lagged));
+    }
+
+    fn lagged_snapshot(&mut self, lagged: Timestamp) -> Timestamp {
+        self.commit_floor = self.commit_floor.max(snapshot(&self.gateway.clock));
+        self.above_locks_and_reads(lagged).max(self.newest_snapshot)
+    }
+}
