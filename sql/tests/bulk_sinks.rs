@@ -146,7 +146,7 @@ async fn assert_writes_pages(gateways: &Gateways, client: &mut Client, statement
 fn bulk_changes_write_pages() {
     for layout in layouts() {
         simulated_with_low(LOW, async move {
-            let schema = format!("create table t {COLUMNS} {layout}; {INDEXES}; {}", load(&layout, "g"));
+            let schema = format!("create table t {COLUMNS} {layout}; {INDEXES}; {}; analyze t", load(&layout, "g"));
             let (gateways, [mut client, ..]) = three_regions(&schema).await;
             assert_writes_pages(&gateways, &mut client, "update t set n = n + 1").await;
             client.all("update t set code = -code").await;
@@ -156,6 +156,23 @@ fn bulk_changes_write_pages() {
             assert_is_whole(&mut client, ROWS / 100).await;
         });
     }
+}
+
+#[test]
+fn a_bulk_change_of_far_buckets_writes_pages_although_few_rows_were_expected() {
+    simulated_with_low("PAGE_WRITE_ROWS", async {
+        let schema = format!(
+            "create table t (tenant int, id int, n int, primary key (tenant, id)) {CO_LOCATED} locality regional by table in \"eu-west\"; \
+             insert into t values (0, 0, 0); analyze t"
+        );
+        let (gateways, [mut client, ..]) = three_regions(&schema).await;
+        client.all("insert into t select g % 50, g, 0 from generate_series(1, 12000) g").await;
+        sleep(Duration::from_secs(5)).await;
+        client.all("begin; update t set n = 1").await;
+        assert!(intents(&gateways) > 4000, "{} intents", intents(&gateways));
+        client.all("commit").await;
+        assert_eq!(number(&mut client, "select sum(n) from t").await, 12001);
+    });
 }
 
 #[test]

@@ -56,7 +56,7 @@ impl Bench {
             stored.extend(page.rows);
             left.extend(page.resume);
         }
-        let written = txn.newest_seen();
+        let written = txn.status().newest_seen();
         txn.rollback().await;
         (stored, written)
     }

@@ -245,3 +245,19 @@ fn locks_in_a_near_region_are_free_after_a_transaction_with_slow_trips() {
         }
     });
 }
+
+#[test]
+fn a_partial_unique_index_costs_about_as_much_as_a_full_one() {
+    simulated(async {
+        let table = |name: &str| format!("create table {name} (id int primary key, u int, v int) locality regional by row");
+        let indexes = "create unique index on every_row (u); create unique index on some_rows (u) where v > 0";
+        let (_gateways, [mut client, ..]) = three_regions(&format!("{}; {}; {indexes}", table("every_row"), table("some_rows"))).await;
+        let mut bytes = Vec::new();
+        for name in ["every_row", "some_rows"] {
+            let before = crate::allocations::allocated_bytes();
+            client.all(&format!("insert into {name} select i, -i, 1 from generate_series(1, 300) i")).await;
+            bytes.push(crate::allocations::allocated_bytes() - before);
+        }
+        assert!(2 * bytes[1] < 3 * bytes[0], "{bytes:?}");
+    });
+}

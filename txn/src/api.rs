@@ -9,6 +9,7 @@ mod load;
 mod lock_mode;
 mod notifications;
 mod object_locks;
+mod read_options;
 mod snapshot_hold;
 mod transaction_ids;
 
@@ -36,6 +37,7 @@ pub use self::lock_mode::{LockMode, ObjectLock};
 pub(crate) use self::notifications::{Delivery, QueueShare};
 pub use self::notifications::{Inbox, Notification, NotificationLoss, NotificationQueue};
 pub use self::object_locks::{LockCover, ObjectLockInfo, Queueing};
+pub use self::read_options::{ReadOptions, Validation};
 pub use self::snapshot_hold::SnapshotHold;
 pub use self::transaction_ids::OpenIds;
 pub use crate::counter::{CountRule, CountState, Numbers};
@@ -103,7 +105,7 @@ pub struct Locking {
     pub wait: LockWait,
 }
 
-/// Which committed changes [`Txn::changing_rows`] reports beside the open ones.
+/// Which committed changes [`RowLocks::changing_rows`] reports beside the open ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ChangedSince {
     /// Those that the snapshot lacks.
@@ -184,7 +186,7 @@ impl Eq for Handed {}
 pub trait ProgramEvaluator: Send + Sync + fmt::Debug {
     /// Readies a program. `Err` is a message for a developer: the program came from our own planner.
     fn start(&self, program: &Bytes) -> Result<Box<dyn Program>, String>;
-    /// The keys of the rows that index entries refer to, by the `mapping` of [`Txn::prefetch_rows`]. It may leave any of them out.
+    /// The keys of the rows that index entries refer to, by [`ReadOptions::row_mapping`]. It may leave any of them out.
     fn row_keys(&self, mapping: &[u8], entries: &[(&Key, &Bytes)]) -> Vec<Key> {
         let _ = (mapping, entries);
         Vec::new()
@@ -268,7 +270,7 @@ impl Fingerprint {
     }
 }
 
-/// What somebody knows of a key without reading it ([`Txn::rely_on`]).
+/// What somebody knows of a key without reading it ([`Declarations::known_values`]).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Known {
     /// The key.

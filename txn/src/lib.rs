@@ -55,7 +55,9 @@ pub use borders::{forget_borders, keep_border, release_borders, split_for_good};
 pub use config::{CacheKind, Config};
 pub use coordinator::notifications::{Listener, Publication};
 pub use coordinator::object_locks::ObjectLocks;
-pub use coordinator::{SessionLocks, StatementState, Txn};
+pub use coordinator::{
+    BulkWrites, Declarations, KvRead, Reader, Routing, RowIdentity, RowLocks, SessionLocks, Snapshot, Status, Topology, Txn,
+};
 pub use kv::Kv;
 pub use leaseholder::disk::read_pool::DiskReadGuard;
 pub use leaseholder::{Leaseholders, RowCacheUsage};

@@ -19,7 +19,7 @@ fn key(n: usize) -> Key {
 }
 
 fn method(txn: &Txn) -> LoadMethod {
-    txn.load_method(&LoadTarget::new(table().start), LoadSize::Large)
+    txn.status().load_method(&LoadTarget::new(table().start), LoadSize::Large)
 }
 
 fn table() -> Span {
@@ -95,9 +95,9 @@ async fn load(txn: &mut Txn) {
     let all = rows(0..ROWS);
     for portion in all.chunks(64) {
         assert_eq!(method(txn), LoadMethod::Intents);
-        txn.lay(portion.to_vec()).await.unwrap();
+        txn.bulk_writes().write_intents(portion.to_vec()).await.unwrap();
     }
-    txn.settle_laid().await.unwrap();
+    txn.bulk_writes().flush_intents().await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -154,8 +154,8 @@ async fn a_key_that_exists_is_named() {
     one.commit().await.unwrap();
     // In the store.
     let mut txn = store.begin();
-    let error = match txn.lay(rows(50..120)).await {
-        Ok(()) => txn.settle_laid().await.unwrap_err(),
+    let error = match txn.bulk_writes().write_intents(rows(50..120)).await {
+        Ok(()) => txn.bulk_writes().flush_intents().await.unwrap_err(),
         Err(error) => error,
     };
     assert_eq!(error, KvError::KeyExists { key: key(77) });
@@ -164,9 +164,9 @@ async fn a_key_that_exists_is_named() {
     assert_eq!(store.count().await, 1);
     // In an earlier portion of its own.
     let mut txn = store.begin();
-    txn.lay(rows(200..230)).await.unwrap();
-    txn.lay(rows([210])).await.unwrap();
-    assert_eq!(txn.settle_laid().await.unwrap_err(), KvError::KeyExists { key: key(210) });
+    txn.bulk_writes().write_intents(rows(200..230)).await.unwrap();
+    txn.bulk_writes().write_intents(rows([210])).await.unwrap();
+    assert_eq!(txn.bulk_writes().flush_intents().await.unwrap_err(), KvError::KeyExists { key: key(210) });
     txn.rollback().await;
     store.quiet().await;
     assert_eq!(store.count().await, 1);
@@ -218,13 +218,13 @@ async fn a_circle_of_a_load_and_a_row_ends_with_one_of_them() {
             txn = store.begin();
         }
         row.get(get(150)).await.unwrap();
-        txn.lay(rows(0..20)).await.unwrap();
-        txn.settle_laid().await.unwrap();
+        txn.bulk_writes().write_intents(rows(0..20)).await.unwrap();
+        txn.bulk_writes().flush_intents().await.unwrap();
         let (loaded, locked) = tokio::join!(
             async {
-                let mut outcome = txn.lay(rows(140..160)).await;
+                let mut outcome = txn.bulk_writes().write_intents(rows(140..160)).await;
                 if outcome.is_ok() {
-                    outcome = txn.settle_laid().await;
+                    outcome = txn.bulk_writes().flush_intents().await;
                 }
                 if outcome.is_err() {
                     txn.rollback().await;
@@ -340,8 +340,8 @@ async fn who_reads_behind_a_load_does_not_begin_anew_at_each_intent() {
         txn
     };
     let mut txn = begin(0);
-    txn.lay(rows(0..MANY)).await.unwrap();
-    txn.settle_laid().await.unwrap();
+    txn.bulk_writes().write_intents(rows(0..MANY)).await.unwrap();
+    txn.bulk_writes().flush_intents().await.unwrap();
     // So that nobody resolves them but who meets them.
     host.set_cut(Some((NodeId(1), NodeId(2))));
     txn.commit().await.unwrap();

@@ -9,14 +9,14 @@ use meridian_storage::memory::MemoryEngine;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
 use meridian_txn::api::*;
-use meridian_txn::{Txn, solo};
+use meridian_txn::{KvRead as _, Txn, solo};
 use tokio::time::{Instant, sleep};
 
 fn parent() -> Key {
     Key::from_static(b"p")
 }
 
-async fn children(txn: &mut Box<Txn>) -> usize {
+async fn children(txn: &mut Box<Txn>, validation: Validation) -> usize {
     let scan = Scan {
         span: Span::new("c", "d"),
         direction: Direction::Forward,
@@ -26,7 +26,7 @@ async fn children(txn: &mut Box<Txn>) -> usize {
         program: None,
         lock: None,
     };
-    txn.scan(scan).await.unwrap().rows.len()
+    txn.reader(ReadOptions::with_validation(validation)).scan(scan).await.unwrap().rows.len()
 }
 
 /// A parent is deleted after a look for its children; meanwhile a child comes, whose writer has looked for the parent and not locked it.
@@ -45,9 +45,7 @@ async fn no_child_comes_where_none_was_seen() {
         txn.commit().await.unwrap();
         let mut deleting = node.begin(TxnOptions { isolation, ..TxnOptions::default() });
         deleting.begin_statement();
-        deleting.insist(insists);
-        assert_eq!(children(&mut deleting).await, 0);
-        deleting.insist(false);
+        assert_eq!(children(&mut deleting, if insists { Validation::Always } else { Validation::ByIsolation }).await, 0);
         deleting.delete(parent()).unwrap();
         sleep(Duration::from_millis(5)).await;
         let mut adding = node.begin(TxnOptions::default());

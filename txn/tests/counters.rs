@@ -93,7 +93,7 @@ async fn transactions_set_them() {
     // One that is rolled back changes nothing.
     let mut txn = nodes[0].begin(TxnOptions::default());
     txn.put(key(0), CountState { last: 900, called: true }.encode(), Expect::AsRead).unwrap();
-    assert!(matches!(txn.own_write(&key(0)), Some(Some(_))) && txn.own_write(&key(1)).is_none());
+    assert!(matches!(txn.status().own_write(&key(0)), Some(Some(_))) && txn.status().own_write(&key(1)).is_none());
     txn.rollback().await;
     assert_eq!(next(&nodes[1]).await, 9);
 }

@@ -27,12 +27,12 @@ fn storage() -> Span {
 }
 
 async fn load(txn: &mut Txn, batches: [std::ops::Range<u8>; 2]) -> Result<(), KvError> {
-    txn.declare_new_storage(PREFIX.clone());
-    txn.begin_ingest(&LoadTarget::new(PREFIX.clone())).await?;
+    txn.declare().new_storage(PREFIX.clone());
+    txn.bulk_writes().begin_ingest(&LoadTarget::new(PREFIX.clone())).await?;
     for batch in batches {
-        txn.ingest(&PREFIX, rows(batch)).await?;
+        txn.bulk_writes().ingest(&PREFIX, rows(batch)).await?;
     }
-    txn.finish_ingest(&PREFIX).await
+    txn.bulk_writes().finish_ingest(&PREFIX).await
 }
 
 async fn read(txn: &mut Txn) -> Vec<(Key, Bytes)> {
@@ -145,14 +145,14 @@ async fn a_load_into_buckets_passes_other_tables_and_is_cleaned_up_without_them(
         let loaded: Vec<(Key, Bytes)> = buckets.iter().flat_map::<Vec<_>, _>(in_bucket).collect();
         let neighbour: (Key, Bytes) = ([&buckets[0][..], &storage().end].concat().into(), "other".into());
         let mut other = store.begin(0);
-        other.lay(vec![neighbour.clone()]).await.unwrap();
-        other.settle_laid().await.unwrap();
+        other.bulk_writes().write_intents(vec![neighbour.clone()]).await.unwrap();
+        other.bulk_writes().flush_intents().await.unwrap();
 
         let (mut txn, target) = (store.begin(2), LoadTarget { prefix: PREFIX.clone(), buckets });
-        txn.declare_new_storage(PREFIX.clone());
-        txn.begin_ingest(&target).await.unwrap();
-        txn.ingest(&PREFIX, loaded.clone()).await.unwrap();
-        tokio::time::timeout(Duration::from_secs(1), txn.finish_ingest(&PREFIX)).await.unwrap().unwrap();
+        txn.declare().new_storage(PREFIX.clone());
+        txn.bulk_writes().begin_ingest(&target).await.unwrap();
+        txn.bulk_writes().ingest(&PREFIX, loaded.clone()).await.unwrap();
+        tokio::time::timeout(Duration::from_secs(1), txn.bulk_writes().finish_ingest(&PREFIX)).await.unwrap().unwrap();
         other.commit().await.unwrap();
         txn.begin_statement();
         let second = Span::prefix([&target.buckets[1][..], &PREFIX].concat());
@@ -196,14 +196,14 @@ async fn ranges_added(commits: [u8; 4]) -> usize {
     };
     commit(commits[0]).await;
     let (before, mut txn) = (store.host.ranges().len(), store.begin(2));
-    txn.declare_new_storage(PREFIX.clone());
-    txn.begin_ingest(&LoadTarget::new(PREFIX.clone())).await.unwrap();
+    txn.declare().new_storage(PREFIX.clone());
+    txn.bulk_writes().begin_ingest(&LoadTarget::new(PREFIX.clone())).await.unwrap();
     for (batch, times) in (0..).zip(&commits[1..]) {
-        txn.ingest(&PREFIX, rows(3 * batch..3 * batch + 3)).await.unwrap();
+        txn.bulk_writes().ingest(&PREFIX, rows(3 * batch..3 * batch + 3)).await.unwrap();
         sleep(Duration::from_millis(100)).await;
         commit(*times).await;
     }
-    txn.finish_ingest(&PREFIX).await.unwrap();
+    txn.bulk_writes().finish_ingest(&PREFIX).await.unwrap();
     txn.commit().await.unwrap();
     assert_eq!(read(&mut store.begin(0)).await, rows(0..9));
     store.host.ranges().len() - before

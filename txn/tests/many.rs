@@ -8,7 +8,7 @@ use meridian_storage::memory::MemoryEngine;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
 use meridian_txn::api::*;
-use meridian_txn::{Config, Kv, Txn, solo};
+use meridian_txn::{Config, Kv, KvRead as _, Txn, solo};
 
 const UPDATE: Option<Locking> = Some(Locking { strength: LockStrength::Update, wait: LockWait::Block(None) });
 
@@ -112,7 +112,7 @@ async fn many_scans_give_what_each_of_them_gives() {
                 .map(|i| (i * 3, 1 + i % 5))
                 .map(|(at, len)| scan(&format!("{at:03}"), &format!("{:03}", at + len - 1), u64::from(at % 4 == 0), false))
                 .collect();
-            let many = txn.scan_many(scans.clone()).await.unwrap();
+            let many = txn.reader(ReadOptions::DEFAULT).scan_many(scans.clone()).await.unwrap();
             assert_eq!(many.len(), scans.len());
             for (asked, page) in scans.into_iter().zip(many) {
                 let span = asked.span.clone();
@@ -133,7 +133,7 @@ async fn what_many_scans_read_is_validated() {
             } else {
                 vec![scan("100", "110", 0, false), scan("300", "310", 0, false)]
             };
-            txn.scan_many(scans).await.unwrap();
+            txn.reader(ReadOptions::DEFAULT).scan_many(scans).await.unwrap();
             // A new row in a span that was read, or beyond.
             write(&node, &[(&format!("{touched}x"), "new")]).await;
             // Somebody reads later what is about to be written, so the commit cannot stay at its snapshot.
@@ -150,18 +150,24 @@ async fn parts_cover_a_span_and_are_read_together() {
     let node = filled(&[]).await;
     let mut txn = begin(&node);
     let span = Span::new(key(""), vec![0x11]);
-    let parts = txn.scan_parts(&span);
+    let parts = txn.topology().scan_pieces(&span, Config::default().scan_tasks);
     assert_eq!(parts.len(), Config::default().scan_tasks);
     assert_eq!((&parts[0].start, &parts[parts.len() - 1].end), (&span.start, &span.end));
     assert!(parts.windows(2).all(|w| w[0].end == w[1].start));
     let scans = parts.iter().map(|part| Scan { span: part.clone(), ..scan("", "", 0, true) }).collect();
-    let counts: Vec<u64> =
-        txn.scan_many(scans).await.unwrap().iter().map(|page| std::str::from_utf8(&page.rows[0].1).unwrap().parse().unwrap()).collect();
+    let counts: Vec<u64> = txn
+        .reader(ReadOptions::DEFAULT)
+        .scan_many(scans)
+        .await
+        .unwrap()
+        .iter()
+        .map(|page| std::str::from_utf8(&page.rows[0].1).unwrap().parse().unwrap())
+        .collect();
     assert_eq!(counts.iter().sum::<u64>(), 900);
     assert!(counts.iter().all(|n| *n > 300), "the parts are uneven: {counts:?}");
     // Own writes have to be laid over, so there is one scan.
     put(&mut txn, "5005", "own").await;
-    assert_eq!(txn.scan_parts(&span), [span]);
+    assert_eq!(txn.topology().scan_pieces(&span, 2), [span]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -228,23 +234,23 @@ async fn a_batch_of_points_waits_only_for_what_is_in_its_way() {
 async fn who_only_reads_is_held_to_it_and_never_fails() {
     let node = filled(&[]).await;
     let mut txn = begin(&node);
-    txn.only_reads();
+    txn.declare().read_only();
     assert_eq!(get(&mut txn, "005").await.as_deref(), Some("005"));
     assert_eq!(txn.scan(scan("000", "010", 0, false)).await.unwrap().rows.len(), 10);
     write(&node, &[("005", "changed"), ("0051", "new")]).await;
     assert_eq!(get(&mut txn, "005").await.as_deref(), Some("005"));
-    txn.advance().await.unwrap();
+    txn.snapshot().advance().await.unwrap();
     assert_eq!(get(&mut txn, "005").await.as_deref(), Some("005"), "what it has read is not known, so its snapshot stays");
     assert_eq!(txn.put(key("x"), Bytes::new(), Expect::AsRead), Err(KvError::ReadOnly));
     assert!(txn.get(vec![Get { key: key("005"), columns: Columns::All, lock: UPDATE }]).await.is_err());
     let mut txn = begin(&node);
-    txn.only_reads();
+    txn.declare().read_only();
     assert_eq!(get(&mut txn, "005").await.as_deref(), Some("changed"));
     txn.commit().await.unwrap();
     // One that has written already goes on as it was.
     let mut txn = begin(&node);
     put(&mut txn, "y", "own").await;
-    txn.only_reads();
+    txn.declare().read_only();
     put(&mut txn, "y", "again").await;
     txn.commit().await.unwrap();
 }
@@ -326,9 +332,9 @@ async fn serializable_locks_on_absent_keys_are_merged() {
 #[tokio::test(start_paused = true)]
 async fn span_reads_of_constraints_are_merged() {
     assert_merges(Isolation::RepeatableRead, async |txn| {
-        txn.insist(true);
+        let mut reader = txn.reader(ReadOptions::with_validation(Validation::Always));
         for n in 0..200_001 {
-            txn.scan(scan(&format!("same-idx{:07}", 2 * n), &format!("same-idx{:07}", 2 * n + 1), 0, false)).await.unwrap();
+            reader.scan(scan(&format!("same-idx{:07}", 2 * n), &format!("same-idx{:07}", 2 * n + 1), 0, false)).await.unwrap();
         }
     })
     .await;

@@ -9,7 +9,7 @@ use meridian_replication::api::NodeId;
 use meridian_storage::Key;
 use meridian_storage::memory::MemoryEngine;
 use meridian_txn::api::*;
-use meridian_txn::{Config, Kv, Txn, solo};
+use meridian_txn::{Config, Kv, KvRead as _, Txn, solo};
 use tokio::time::{Instant, sleep, timeout};
 
 const FOR_UPDATE: Option<Locking> = Some(Locking { strength: LockStrength::Update, wait: LockWait::Block(None) });
@@ -49,7 +49,13 @@ fn key(k: &'static str) -> Key {
 }
 
 async fn get(txn: &mut Box<Txn>, k: &'static str, lock: Option<Locking>) -> Option<Bytes> {
-    match txn.get(vec![Get { key: key(k), lock, columns: Columns::All }]).await.unwrap().pop() {
+    match txn
+        .reader(ReadOptions { optimistic: true, ..ReadOptions::DEFAULT })
+        .get(vec![Get { key: key(k), lock, columns: Columns::All }])
+        .await
+        .unwrap()
+        .pop()
+    {
         Some(Got::Value(value)) => value,
         other => panic!("{other:?}"),
     }
@@ -65,7 +71,7 @@ async fn lengthen(txn: &mut Box<Txn>, k: &'static str) {
 fn guessing(node: &Kv) -> Box<Txn> {
     let mut txn = node.begin(TxnOptions::default());
     txn.begin_statement();
-    txn.guess();
+    txn.declare().single_statement();
     txn
 }
 
@@ -80,15 +86,15 @@ async fn a_row_at_hand_is_written_in_one_trip() {
     // It has just been written, and might be again.
     let mut txn = guessing(&nodes[1]);
     lengthen(&mut txn, "a").await;
-    assert!(!txn.has_guessed());
+    assert!(!txn.status().has_optimistic_reads());
     txn.commit().await.unwrap();
-    assert_eq!(txn.stats().trips.nodes, 2);
+    assert_eq!(txn.status().stats().trips.nodes, 2);
     sleep(A_WHILE).await;
     let mut txn = guessing(&nodes[1]);
     lengthen(&mut txn, "a").await;
-    assert!(txn.has_guessed());
+    assert!(txn.status().has_optimistic_reads());
     txn.commit().await.unwrap();
-    assert_eq!(txn.stats().trips.nodes, 1);
+    assert_eq!(txn.status().stats().trips.nodes, 1);
     sleep(A_WHILE).await;
     // In two ranges, and with another row that it only looks at.
     let mut txn = guessing(&nodes[2]);
@@ -96,7 +102,7 @@ async fn a_row_at_hand_is_written_in_one_trip() {
     lengthen(&mut txn, "x").await;
     txn.commit().await.unwrap();
     assert_eq!((&now(&nodes[0], "a").await[..], &now(&nodes[1], "x").await[..]), (&b"0111"[..], &b"01"[..]));
-    assert_eq!(txn.stats().trips.nodes, 1);
+    assert_eq!(txn.status().stats().trips.nodes, 1);
 }
 
 #[tokio::test(start_paused = true)]
@@ -111,9 +117,9 @@ async fn a_row_that_has_changed_is_not_overwritten() {
     assert!(matches!(txn.commit().await, Err(KvError::Retry { cause: RetryCause::WriteConflict, .. })));
     // Once more, and now it asks.
     txn.restart();
-    txn.guess();
+    txn.declare().single_statement();
     lengthen(&mut txn, "a").await;
-    assert!(!txn.has_guessed());
+    assert!(!txn.status().has_optimistic_reads());
     txn.commit().await.unwrap();
     assert_eq!(&now(&nodes[2], "a").await[..], b"011");
 }
@@ -141,9 +147,9 @@ async fn a_row_that_was_only_looked_at_counts_too() {
     // Without writes it is a read at its snapshot, asked about in one trip.
     let mut txn = guessing(&nodes[1]);
     get(&mut txn, "x", FOR_UPDATE).await;
-    assert!(txn.has_guessed());
+    assert!(txn.status().has_optimistic_reads());
     txn.commit().await.unwrap();
-    assert_eq!(txn.stats().trips.nodes, 1);
+    assert_eq!(txn.status().stats().trips.nodes, 1);
 }
 
 #[tokio::test(start_paused = true)]
@@ -167,13 +173,13 @@ async fn a_gateway_writes_its_own_last_row_again_in_one_trip() {
         let mut txn = guessing(&nodes[1]);
         lengthen(&mut txn, "a").await;
         txn.commit().await.unwrap();
-        assert_eq!(txn.stats().trips.nodes, 1);
+        assert_eq!(txn.status().stats().trips.nodes, 1);
     }
     // Of two sessions, one guesses. It loses to the other, which has the lock.
     let (mut first, mut second) = (guessing(&nodes[1]), guessing(&nodes[1]));
     lengthen(&mut first, "a").await;
     lengthen(&mut second, "a").await;
-    assert_eq!((first.has_guessed(), second.has_guessed()), (true, false));
+    assert_eq!((first.status().has_optimistic_reads(), second.status().has_optimistic_reads()), (true, false));
     second.commit().await.unwrap();
     assert!(first.commit().await.is_err());
     // Another gateway's write outdates what this one has kept.

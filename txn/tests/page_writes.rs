@@ -20,14 +20,14 @@ async fn with_page(store: &Store) -> Box<Txn> {
     update(&mut txn, [0], LockStrength::Update).await;
     let scan =
         Scan { span, direction: Direction::Forward, columns: Columns::All, limit_rows: 9, limit_bytes: 999, program: None, lock: None };
-    assert!(txn.read_page(Scan { span: Span::new(key(0), key(7)), ..scan.clone() }).await.unwrap().is_none());
-    assert_eq!(txn.read_page(scan).await.unwrap().unwrap().rows.len(), 5);
+    assert!(txn.reader(ReadOptions::DEFAULT).read_page(Scan { span: Span::new(key(0), key(7)), ..scan.clone() }).await.unwrap().is_none());
+    assert_eq!(txn.reader(ReadOptions::DEFAULT).read_page(scan).await.unwrap().unwrap().rows.len(), 5);
     txn
 }
 
 async fn write(txn: &mut Txn) -> bool {
-    txn.write_page(vec![(key(2), Some("page".into())), (key(4), None)], LockStrength::NoKeyUpdate).unwrap();
-    txn.is_page_written().await.unwrap()
+    txn.bulk_writes().write_page(vec![(key(2), Some("page".into())), (key(4), None)], LockStrength::NoKeyUpdate).unwrap();
+    txn.bulk_writes().is_page_written().await.unwrap()
 }
 
 #[tokio::test(start_paused = true)]

@@ -108,7 +108,8 @@ async fn read_after_a_lost_lock(by_scan: bool) -> Result<usize, KvError> {
         return Ok(first.scan(scan).await?.rows.len());
     }
     first.get(vec![get("\x10a", None)]).await?;
-    let other = match first.try_get(&get("\x10b", None)) {
+    let at_once = first.reader(ReadOptions::DEFAULT).try_get(&get("\x10b", None));
+    let other = match at_once {
         Some(got) => vec![got?],
         None => first.get(vec![get("\x10b", None)]).await?,
     };

@@ -133,8 +133,8 @@ pub(crate) async fn update(txn: &mut Txn, rows: impl IntoIterator<Item = u8>, st
 }
 
 async fn spill(txn: &mut Txn) {
-    txn.spill().await.unwrap();
-    txn.settle_laid().await.unwrap();
+    txn.bulk_writes().spill().await.unwrap();
+    txn.bulk_writes().flush_intents().await.unwrap();
 }
 
 pub(crate) fn value(text: &'static str) -> Result<Got, KvError> {
@@ -186,9 +186,9 @@ async fn random_step(txn: &mut Txn, expected: &mut Expected, rng: &mut Rng) -> R
         }
         15..17 if !expected.views.is_empty() => {
             let ((view, rows), present) = (&expected.views[rng.random_range(0..expected.views.len())], txn.view());
-            txn.look_from(*view);
+            txn.snapshot().restore(*view);
             check_read(txn, rows, None, rng).await?;
-            txn.look_from(present);
+            txn.snapshot().restore(present);
         }
         17 => expected.savepoints.push((txn.savepoint(), expected.now.clone(), expected.views.len())),
         18 if !expected.savepoints.is_empty() => {
@@ -199,7 +199,7 @@ async fn random_step(txn: &mut Txn, expected: &mut Expected, rng: &mut Rng) -> R
             expected.views.truncate(*views);
             (expected.now, expected.statement) = (rows.clone(), rows.clone());
         }
-        _ => txn.spill().await?,
+        _ => txn.bulk_writes().spill().await?,
     }
     Ok(())
 }
@@ -251,10 +251,10 @@ async fn a_long_history_of_one_key_is_read_and_removed() {
         txn.put(key(3), of(n), Expect::AsRead).unwrap();
         txn.begin_statement();
         views.push(txn.view());
-        txn.spill().await.unwrap();
+        txn.bulk_writes().spill().await.unwrap();
     }
     for n in [0, 700, 1999, 2999] {
-        txn.look_from(views[n]);
+        txn.snapshot().restore(views[n]);
         assert_eq!(get(&mut txn, 3, None).await.unwrap(), Got::Value(Some(of(n))));
     }
     assert!(store.lock_entries() > 1000);
@@ -320,8 +320,8 @@ async fn a_locking_scan_passes_rows_that_a_running_transaction_has_inserted() {
 async fn a_foreign_key_check_does_not_wait_for_a_loaded_row() {
     let store = Store::new(1, 0).await;
     let mut txn = store.begin(2);
-    txn.lay(vec![(key(KEYS), "new".into())]).await.unwrap();
-    txn.settle_laid().await.unwrap();
+    txn.bulk_writes().write_intents(vec![(key(KEYS), "new".into())]).await.unwrap();
+    txn.bulk_writes().flush_intents().await.unwrap();
     let mut other = store.begin(1);
     assert_eq!(get(&mut other, KEYS, lock(LockStrength::KeyShare, LockWait::NoWait)).await, Ok(Got::Value(None)));
 }
@@ -408,13 +408,13 @@ async fn readers_cannot_push_a_slow_commit_for_ever() {
             sleep(Duration::from_millis(5)).await;
         }
     };
-    let before = txn.stats().validations;
+    let before = txn.status().stats().validations;
     tokio::select! {
         biased;
         committed = txn.commit() => drop(committed.unwrap()),
         () = reader => {}
     }
-    assert!(txn.stats().validations - before <= 2);
+    assert!(txn.status().stats().validations - before <= 2);
 }
 
 /// C12. Nothing else moves the commit: no reader has met its intents, and it has no write left to spill.

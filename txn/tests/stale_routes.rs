@@ -66,7 +66,7 @@ async fn many_routes_are_looked_up_by_the_page() {
     // This read removes the stale route.
     txn.get(vec![Get { key: key(1), lock: None, columns: Columns::All }]).await.unwrap();
     let before = nodes[1].remote_requests();
-    let parts = txn.scan_ranges(Span { start: key(0), end: key(RANGES) }, usize::MAX).await.unwrap();
+    let parts = txn.routing().scan_ranges(Span { start: key(0), end: key(RANGES) }, usize::MAX).await.unwrap();
     assert_eq!(parts.len(), RANGES);
     let requests = nodes[1].remote_requests() - before;
     assert!(requests < 40, "{requests} requests");

@@ -25,6 +25,6 @@ pub fn is_set() -> bool {
 /// Call right before the commit of `txn`.
 pub fn apply(txn: &mut Txn) {
     if is_set() && !Control::JobFence.is_off() {
-        FENCE.with(|fence| txn.rely_on(fence, None, Timestamp::ZERO));
+        FENCE.with(|fence| txn.declare().known_values(fence, None, Timestamp::ZERO));
     }
 }

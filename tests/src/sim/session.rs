@@ -10,12 +10,17 @@ use meridian_clock::Timestamp;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
 use meridian_txn::api::{
-    Columns, Expect, Get, Got, KvError, LoadMethod, LoadSize, LoadTarget, LockStrength, LockWait, Locking, Scan, TxnOptions,
+    Columns, Expect, Get, Got, KvError, LoadMethod, LoadSize, LoadTarget, LockStrength, LockWait, Locking, ReadOptions, Scan, TxnOptions,
+    Validation,
 };
-use meridian_txn::{Kv, Txn};
+use meridian_txn::{Kv, KvRead as _, Txn};
 
 use super::history::{Op, Outcome, TxnId, VersionId, decode, encode};
 use super::notes::Notes;
+
+/// It takes effect after [`Session::guess`].
+const OPTIMISTIC: ReadOptions =
+    ReadOptions { optimistic: true, row_mapping: None, at: None, unbroken_locks: false, validation: Validation::ByIsolation };
 
 /// `FOR UPDATE`.
 pub const FOR_UPDATE: Option<Locking> = Some(Locking { strength: LockStrength::Update, wait: LockWait::Block(None) });
@@ -95,7 +100,7 @@ impl Session {
         self.think().await;
         self.doing(|| format!("reads {keys:?} with {lock:?}"));
         let gets = keys.iter().map(|key| Get { key: key.clone(), columns: Columns::All, lock }).collect();
-        let got = self.txn.get(gets).await?;
+        let got = self.txn.reader(OPTIMISTIC).get(gets).await?;
         let mut payloads = Vec::new();
         for (key, got) in keys.iter().zip(got) {
             let value = match got {
@@ -109,12 +114,12 @@ impl Session {
 
     /// Lets the first attempt work with rows as they are at hand: nobody hears of it before its commit.
     pub fn guess(&mut self) {
-        self.txn.guess();
+        self.txn.declare().single_statement();
     }
 
     /// Whether it has, so that what seems wrong may only be old.
     pub fn has_guessed(&self) -> bool {
-        self.txn.has_guessed()
+        self.txn.status().has_optimistic_reads()
     }
 
     /// Reads all rows of a span, in pages.
@@ -134,7 +139,7 @@ impl Session {
                 program: program.clone(),
                 lock: None,
             };
-            let page = self.txn.scan(scan).await?;
+            let page = self.txn.reader(OPTIMISTIC).scan(scan).await?;
             for (key, value) in page.rows {
                 if let Some(payload) = self.saw(&key, Some(value)) {
                     rows.push((key, payload));
@@ -167,7 +172,7 @@ impl Session {
     pub async fn lay(&mut self, within: &Span, keys: &[Key]) -> Result<(), KvError> {
         self.think().await;
         self.doing(|| format!("lays {} rows from {:?}", keys.len(), keys.first()));
-        if self.txn.load_method(&LoadTarget::new(within.start.clone()), LoadSize::Small) != LoadMethod::Intents {
+        if self.txn.status().load_method(&LoadTarget::new(within.start.clone()), LoadSize::Small) != LoadMethod::Intents {
             return Err(KvError::Internal("a transaction that has written nothing else may lay rows".into()));
         }
         let mut rows = Vec::with_capacity(keys.len());
@@ -176,7 +181,7 @@ impl Session {
             self.notes.history.op(self.id, Op::Write(key.clone(), version));
             rows.push((key.clone(), encode(version, b"")));
         }
-        self.txn.lay(rows).await?;
+        self.txn.bulk_writes().write_intents(rows).await?;
         self.txn.begin_statement();
         Ok(())
     }
@@ -184,7 +189,7 @@ impl Session {
     /// Waits until what was laid is there.
     pub async fn settle_laid(&mut self) -> Result<(), KvError> {
         self.doing(|| "waits for what it has laid".into());
-        self.txn.settle_laid().await
+        self.txn.bulk_writes().flush_intents().await
     }
 
     /// The version id that the next write will have.

@@ -27,9 +27,9 @@ impl LoadTarget {
 /// How a load writes its rows, from the fastest way to the slowest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LoadMethod {
-    /// As sorted files of versions, with `Txn::ingest`.
+    /// As sorted files of versions, with `BulkWrites::ingest`.
     Files,
-    /// As intents that are sent at once, with `Txn::lay`.
+    /// As intents that are sent at once, with `BulkWrites::write_intents`.
     Intents,
     /// Through the write buffer, like any other rows.
     Buffer,

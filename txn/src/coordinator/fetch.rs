@@ -66,7 +66,7 @@ impl Txn {
         {
             return Ok(vec![got]);
         }
-        if self.guesses
+        if self.is_optimistic_read()
             && let Some(got) = Box::pin(self.guess_points(&gets)).await
         {
             return Ok(got);
@@ -292,7 +292,7 @@ impl Txn {
                     return Err(changed_before_lock(key));
                 }
                 self.reads.plain(key, &want.columns, reply.version, reply.value.as_ref(), self.read_ts);
-            } else if self.insists && !Control::ConstraintPointReads.is_off() {
+            } else if self.is_constraint_read() && !Control::ConstraintPointReads.is_off() {
                 let (columns, digest) = (want.columns.clone(), digest::point(reply.value.as_ref(), &want.columns));
                 let read = PointRead { key: key.clone(), version: reply.version, columns, digest, valid_at: self.read_ts };
                 self.reads.insisted.add_point(self.buffer.position(), read);
@@ -313,9 +313,12 @@ impl Txn {
             *moved_to = (*moved_to).max(at);
         }
         let columns = if self.is_strict() { want.columns.clone() } else { kept_still(keeps) };
-        let check = if reference && !self.unbroken_locks { LockCheck::Reference } else { self.check_for(want.explicit) };
+        let check = if reference && !self.read.unbroken_locks { LockCheck::Reference } else { self.check_for(want.explicit) };
         let lock = self.granted(key, keeps, reply.hint, check);
-        if keeps == LockStrength::KeyShare && reply.value.is_none() && key[..] >= *super::large::spill::TABLES_START && !self.unbroken_locks
+        if keeps == LockStrength::KeyShare
+            && reply.value.is_none()
+            && key[..] >= *super::large::spill::TABLES_START
+            && !self.read.unbroken_locks
         {
             self.packed.missed.push(key.clone());
         }
@@ -483,7 +486,7 @@ impl Txn {
         }
         let explicit = scan.lock.is_some();
         let ingested = self.ingested_header(&scan.span.start, explicit);
-        if self.guesses
+        if self.is_optimistic_read()
             && ingested.is_none()
             && let Some(page) = Box::pin(self.guess_row(&scan)).await?
         {
@@ -498,9 +501,10 @@ impl Txn {
         if lock.is_some() {
             self.enter();
         }
-        // What is validated at the commit (`insists`) is the stretch as it is now, so the caller needs all of its rows.
+        // What is validated at the commit for a constraint is the stretch as it is now, so the caller needs all of its rows.
         let waits = explicit && lock.is_some_and(|lock| lock.wait != LockWait::SkipLocked);
-        let of_snapshot = rows == LockedRows::OfSnapshot && waits && self.options.isolation == Isolation::ReadCommitted && !self.insists;
+        let of_snapshot =
+            rows == LockedRows::OfSnapshot && waits && self.options.isolation == Isolation::ReadCommitted && !self.is_constraint_read();
         let has_spilled = self.may_read_spilled(&scan.span, explicit);
         let overlay = has_spilled || self.buffer.overlaps(&scan.span, explicit);
         // The program says which rows are locked. So it runs where they are, and here over the own ones only.
@@ -525,7 +529,7 @@ impl Txn {
                 deleted_ahead = deleted_ahead.saturating_mul(2).max(1);
             }
             request.snapshot = lock.is_some() && self.options.isolation == Isolation::RepeatableRead;
-            request.recorded = ingested.is_none() && (self.records_reads() || self.insists);
+            request.recorded = ingested.is_none() && (self.records_reads() || self.is_constraint_read());
             // The caller of a locking scan expects rows.
             request.takes_over = !explicit || lock.is_some();
             let (part, mut reply) = match self.scan_logged(ingested.unwrap_or_else(|| self.header()), request).await {
@@ -663,7 +667,7 @@ impl Txn {
         self.count_if_contended(&stretch.start, part.lock, written, skips);
         // SKIP LOCKED asks for an inconsistent view; only the rows that it took are depended on.
         let recorded = self.records_reads() && !skips;
-        if recorded || self.insists {
+        if recorded || self.is_constraint_read() {
             let read = SpanRead {
                 span: stretch.clone(),
                 direction: part.direction,

@@ -11,7 +11,7 @@
 //!
 //! | | |
 //! |---|---|
-//! | `interface` | the methods that SQL calls |
+//! | `interface/` | the methods that SQL calls |
 //! | `buffer`, `bulk` | writes and savepoints; intents of a bulk load, written early |
 //! | `fetch`, `pages`, `reads` | reads; many spans at once; the read set |
 //! | `commit/`, `forget` | the commit; the removal of its record |
@@ -65,7 +65,7 @@ use tokio::time::Instant;
 
 use crate::api::{
     CountRule, Expect, Get, Got, Isolation, Known, KvError, LoadMethod, LoadSize, LoadTarget, LockStrength, LockWait, Locking, OpenIds,
-    Page, Savepoint, Scan, TxnOptions, TxnStats, View,
+    Page, ReadOptions, Savepoint, Scan, TxnOptions, TxnStats, Validation, View,
 };
 use crate::attempt;
 use crate::config::Config;
@@ -77,7 +77,7 @@ use bulk::Bulk;
 use distance::forwarding::Probe;
 pub(crate) use distance::waits::Waits;
 use fetch::LockedRows;
-pub use interface::StatementState;
+pub use interface::{BulkWrites, Declarations, KvRead, Reader, Routing, RowIdentity, RowLocks, Snapshot, Status, Topology};
 use notifications::Notifications;
 use object_locks::GatewayLocks;
 use reads::ReadSet;
@@ -160,7 +160,7 @@ pub struct Txn {
     started: Timestamp,
     attempt: AttemptId,
     restarts: u32,
-    /// [`Txn::accesses`].
+    /// [`Status::accesses`].
     accesses: u64,
     /// A statement of this attempt began while it held locks.
     continued_under_locks: bool,
@@ -184,7 +184,7 @@ pub struct Txn {
     snapshot_reads: SnapshotReads,
     overlaid: isolation::overlaid_rows::OverlaidRows,
     prefetched: Option<Box<distance::prefetched_rows::PrefetchedRows>>,
-    /// [`Txn::declare_private`]: the end of each span by its start.
+    /// [`Declarations::private_span`]: the end of each span by its start.
     private_spans: std::collections::BTreeMap<Key, Key>,
     new_storage: loads::new_storage::NewStorage,
     packed: large::packed_keys::PackedKeys,
@@ -196,7 +196,7 @@ pub struct Txn {
     far_delay: Option<std::time::Duration>,
     /// Counts the calls of `begin_statement`.
     statement: u32,
-    /// [`Txn::end_snapshot`] has lowered the isolation level of this attempt.
+    /// [`Snapshot::end`] has lowered the isolation level of this attempt.
     snapshot_ended: bool,
     /// No client waits for it.
     background: bool,
@@ -204,23 +204,19 @@ pub struct Txn {
     lease_epoch: Option<u64>,
     /// [`Txn::take_id`].
     id: Option<Box<sequences::transaction_ids::IdEntry>>,
-    /// [`Txn::guess`].
-    guesses: bool,
+    /// The options of the [`Reader`] that borrows the transaction, or else the default.
+    read: ReadOptions,
+    /// [`Declarations::single_statement`].
+    is_single_statement: bool,
     /// How many rows the transaction has used without having them confirmed.
     guessed: usize,
     probe: Probe,
-    /// [`Txn::run_for`].
+    /// [`Declarations::origin`].
     origin: Option<NodeId>,
-    /// [`Txn::only_reads`].
+    /// [`Declarations::read_only`].
     only_reads: bool,
-    /// [`Txn::glance`].
-    glances: bool,
-    /// [`Txn::pin_snapshot`].
+    /// [`Snapshot::pin`].
     pinned: bool,
-    /// [`Txn::insist`].
-    insists: bool,
-    /// [`Txn::scan_present`]: where requests read instead of at `read_ts`.
-    present: Option<Timestamp>,
     /// Some of the reads took long, so that validating them may, too.
     long_reads: bool,
     /// The spans of the ranges in which locks may be held.
@@ -230,17 +226,15 @@ pub struct Txn {
     seen: Timestamp,
     /// The least timestamp at which a commit would not be pushed, as leaseholders said when they gave a lock.
     hint: Timestamp,
-    /// [`Txn::require_unbroken_locks`].
-    unbroken_locks: bool,
     /// The lock requests since the first savepoint, each with the position of the write buffer.
     lock_log: Vec<(u64, isolation::row_locks::Logged)>,
     /// An instant that is certainly before the last lock request was sent.
     lock_requested: Timestamp,
     /// R2: the previous holders of this transaction's locks have committed below this.
     previous_holders: Timestamp,
-    /// [`Txn::has_lock_closed_ahead`].
+    /// [`Status::has_lock_closed_ahead`].
     has_lock_closed_ahead: bool,
-    /// The commit must not lie below this ([`Txn::locked_by_others`], G4, G5).
+    /// The commit must not lie below this ([`RowLocks::locked_by_others`], G4, G5).
     commit_floor: Timestamp,
     /// [`Txn::require_session_locks`].
     session_locks: Option<u64>,
@@ -254,8 +248,8 @@ pub struct Txn {
 meridian_clock::impl_auto_traits!(Send, Sync for Txn {
     gateway, options, started, attempt, restarts, accesses, continued_under_locks, read_under_locks, read_ts, open, held_snapshots,
     buffer, buffer_charge, bulk, recording, unspilled, wrote_bulk, reads, snapshot_reads, overlaid, prefetched, private_spans,
-    new_storage, packed, contended, absent_at, far_delay, statement, snapshot_ended, background, lease_epoch, id, guesses, guessed,
-    probe, origin, only_reads, glances, pinned, insists, present, long_reads, locked, live, seen, hint, unbroken_locks, lock_log,
+    new_storage, packed, contended, absent_at, far_delay, statement, snapshot_ended, background, lease_epoch, id, read, guessed,
+    probe, origin, only_reads, is_single_statement, pinned, long_reads, locked, live, seen, hint, lock_log,
     lock_requested, previous_holders, has_lock_closed_ahead, commit_floor, session_locks, state, stats, earlier_contention, touched,
     newest_snapshot,
 });
@@ -303,21 +297,18 @@ impl Txn {
             background: false,
             lease_epoch: None,
             id: None,
-            guesses: false,
+            read: ReadOptions::DEFAULT,
+            is_single_statement: false,
             guessed: 0,
             probe: Probe::Off,
             origin: None,
             only_reads: false,
-            glances: false,
             pinned: false,
-            insists: false,
-            present: None,
             long_reads: false,
             locked: Vec::new(),
             live: None,
             seen: Timestamp::ZERO,
             hint: Timestamp::ZERO,
-            unbroken_locks: false,
             lock_log: Vec::new(),
             lock_requested: Timestamp::ZERO,
             previous_holders: Timestamp::ZERO,
@@ -333,8 +324,8 @@ impl Txn {
     }
 
     fn header(&self) -> Header {
-        let is_query = self.unbroken_locks && self.gateway.router.all_know(meridian_storage::Version::WRITER_LOCKS);
-        Header { attempt: self.attempt, read_ts: self.present.unwrap_or(self.read_ts), is_query }
+        let is_query = self.read.unbroken_locks && self.gateway.router.all_know(meridian_storage::Version::WRITER_LOCKS);
+        Header { attempt: self.attempt, read_ts: self.read.at.unwrap_or(self.read_ts), is_query }
     }
 
     /// A snapshot of the present. T3: what an earlier statement has seen, it has too.
@@ -354,7 +345,20 @@ impl Txn {
 
     /// Whether reads are recorded at all: nothing is ever validated in a transaction that cannot write, or at the weaker levels.
     fn records_reads(&self) -> bool {
-        self.is_strict() && !self.options.read_only && !self.only_reads && !self.glances && self.options.as_of.is_none()
+        self.is_strict()
+            && !self.options.read_only
+            && !self.only_reads
+            && self.read.validation != Validation::Never
+            && self.options.as_of.is_none()
+    }
+
+    /// Whether the commit validates the present read only because a constraint depends on it.
+    fn is_constraint_read(&self) -> bool {
+        self.read.validation == Validation::Always && !self.is_strict() && self.options.as_of.is_none()
+    }
+
+    fn is_optimistic_read(&self) -> bool {
+        self.read.optimistic && self.is_single_statement
     }
 
     /// C9: from the second restart on a strict transaction locks what it reads.
@@ -488,6 +492,28 @@ impl Txn {
     fn count_read(&mut self, locks_by_key: bool) {
         self.accesses += 1;
         self.read_under_locks |= self.continued_under_locks && !locks_by_key;
+    }
+
+    /// At most `rows` of the keys exist.
+    async fn get_points(&mut self, gets: Vec<Get>, rows: usize) -> Result<Vec<Got>, KvError> {
+        self.count_read(gets.iter().all(|get| get.lock.is_some()));
+        self.check_open()?;
+        self.check_past()?;
+        if let Some(first) = gets.first().filter(|_| self.probe == Probe::On) {
+            Box::pin(self.probe_before_read(&first.key)).await?;
+        }
+        if self.has_many_absent_locks() {
+            let outcome = Box::pin(self.release_absent_locks()).await;
+            self.settle(outcome)?;
+        }
+        self.spill_if_due().await?;
+        gets.iter().for_each(|get| self.note_read(&get.key, None));
+        gets.iter().filter(|get| get.lock.is_none()).for_each(|get| self.note_overlaid_row(&get.key));
+        let outcome = self.fetch_points(gets, rows).await;
+        let outcome = self.check_overlaid_rows(outcome).await;
+        // The wait for the answer may have been long, so the snapshot is checked again.
+        self.check_snapshot()?;
+        self.settle(outcome)
     }
 
     async fn scan_page(&mut self, scan: Scan, rows: LockedRows) -> Result<Page, KvError> {

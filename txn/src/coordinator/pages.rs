@@ -3,7 +3,7 @@
 //! Three callers have different needs:
 //!
 //! * A lookup join asks for a few rows each of hundreds of spans. Those of one range travel in one request, instead of a round each.
-//! * An aggregation over a large table asks for a few long parts of one span ([`Txn::scan_parts`]). Each part is a task of its own, so that as many cores
+//! * An aggregation over a large table asks for a few long parts of one span ([`Topology::scan_pieces`]). Each part is a task of its own, so that as many cores
 //!   read as there are parts.
 //! * A scan of ranges that other nodes lead asks for a part of each ([`Txn::ranges_of`]). All of them read at the same time, and share one trip.
 //!
@@ -28,26 +28,8 @@ use meridian_clock::{Timestamp, heavy, stop, trace};
 use meridian_storage::disk_reads::DiskReads;
 
 impl Txn {
-    /// Parts of a span that are worth reading by one [`Txn::scan_many`], in order; the span alone if it is to be read in one piece. For scans without
-    /// a lock or a limit of rows, of many rows.
-    pub fn scan_parts(&self, span: &Span) -> Vec<Span> {
-        let tasks = self.gateway.config.scan_tasks;
-        let router = &self.gateway.router;
-        let here = router.route_now(&span.start).filter(|route| route.is_local() && route.span.covers(span));
-        if tasks < 2 || here.is_none() || !self.is_plain(span) {
-            return vec![span.clone()];
-        }
-        let mut parts = Vec::with_capacity(tasks);
-        let mut start = span.start.clone();
-        for cut in router.leaseholders().cuts(span, tasks) {
-            parts.push(Span { start: std::mem::replace(&mut start, cut.clone()), end: cut });
-        }
-        parts.push(Span { start, end: span.end.clone() });
-        parts
-    }
-
-    /// About so many pieces of a span, in order, each to be read by a scan of its own; the span alone if it had better be read in one piece. As for [`Txn::scan_parts`].
-    pub fn scan_pieces(&self, span: &Span, pieces: usize) -> Vec<Span> {
+    /// See `Topology::scan_pieces`.
+    pub(in crate::coordinator) fn scan_pieces(&self, span: &Span, pieces: usize) -> Vec<Span> {
         let (router, mut ranges, mut left) = (&self.gateway.router, Vec::new(), span.clone());
         while !left.is_empty() && self.is_plain(span) {
             let here = router.route_now(&left.start).filter(Route::is_local);
@@ -71,9 +53,8 @@ impl Txn {
         found
     }
 
-    /// Whether other nodes serve some of a span, and would answer a scan without a lock all by themselves. Then each request is a trip, and those of one
-    /// [`Txn::scan_many`] share it.
-    pub fn is_elsewhere(&self, span: &Span) -> bool {
+    /// See `Topology::is_elsewhere`.
+    pub(in crate::coordinator) fn is_elsewhere(&self, span: &Span) -> bool {
         let mut from = span.start.clone();
         while from < span.end {
             match self.gateway.router.leaseholders().serving(&from).map(|state| span_of(&state).end) {
@@ -84,7 +65,7 @@ impl Txn {
         false
     }
 
-    /// See `Txn::scan_ranges`.
+    /// See `Routing::scan_ranges`.
     pub(super) async fn ranges_of(&mut self, mut left: Span, most: usize) -> Result<Vec<Span>, KvError> {
         let (mut parts, mut routes) = (Vec::new(), ReadAhead::default());
         while parts.len() + 1 < most {
@@ -225,7 +206,10 @@ impl Txn {
         }
         let route = self.gateway.router.route_now(&scan.span.start)?;
         let bytes = if scan.limit_bytes == 0 { PAGE_BYTES.get() } else { scan.limit_bytes };
-        let request = RangeScan { recorded: self.records_reads() || self.insists, ..range_scan(scan, &scan.span, None, false, 0, bytes) };
+        let request = RangeScan {
+            recorded: self.records_reads() || self.is_constraint_read(),
+            ..range_scan(scan, &scan.span, None, false, 0, bytes)
+        };
         (!scan.span.is_empty() && route.span.covers(&scan.span)).then_some((route, request))
     }
 

@@ -347,7 +347,8 @@ async fn claim(gateway: &Arc<Gateway>, attempt: AttemptId, names: &[&[u8]], stre
     let (mut txn, mut others) = (short(gateway), Vec::new());
     let mut left: Vec<Span> = names.iter().map(|name| Span::prefix(holders(name))).collect();
     while !left.is_empty() {
-        for page in txn.scan_many(left.drain(..).map(all_of).collect()).await? {
+        let pages = txn.reader(crate::api::ReadOptions::DEFAULT).scan_many(left.drain(..).map(all_of).collect()).await?;
+        for page in pages {
             for (key, value) in page.rows {
                 let (Some(owner), Ok(theirs)) = (holder_of(&key), postcard::from_bytes::<LockStrength>(&value)) else {
                     return Err(KvError::Corruption("a row of a session lock cannot be read".into()));

@@ -394,7 +394,7 @@ impl CatalogChanges {
         self.garbage.push(Garbage { storage, index: None, partition: None });
     }
 
-    /// Has the next flush call `Txn::declare_new_storage`.
+    /// Has the next flush call `Declarations::new_storage`.
     pub fn note_new_storage(&mut self, prefix: Vec<u8>) {
         self.new_storage.push(prefix.into());
     }
@@ -454,7 +454,7 @@ impl CatalogChanges {
     pub async fn flush(&mut self, txn: &mut Txn) -> Result<Arc<CatalogSnapshot>> {
         self.drop_orphaned_comments();
         self.touched.clear();
-        self.new_storage.drain(..).for_each(|prefix| txn.declare_new_storage(prefix));
+        self.new_storage.drain(..).for_each(|prefix| txn.declare().new_storage(prefix));
         for descriptor in std::mem::take(&mut self.puts) {
             let bytes = descriptor.to_stored(self.snapshot.forms.get())?;
             self.written.insert(descriptor.object(), Some(Fingerprint::of(Some(&bytes))));

@@ -16,8 +16,8 @@ use bytes::Bytes;
 use meridian_clock::{Timestamp, heavy};
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
-use meridian_txn::Txn;
-use meridian_txn::api::{Columns, Get, Got, Locking, Scan, TxnOptions};
+use meridian_txn::api::{Columns, Get, Got, Locking, ReadOptions, Scan, TxnOptions};
+use meridian_txn::{KvRead, Txn};
 
 use super::descriptor::Oid;
 use super::locality::lags::{LAGS_CHANGED, LAGS_KEY, Lags};
@@ -81,13 +81,10 @@ impl CatalogStore {
         if let Some(current) = self.current(txn) {
             return Ok(current);
         }
-        txn.glance(true);
-        let outcome = self.catch_up(txn).await;
-        txn.glance(false);
-        outcome
+        self.catch_up(&mut txn.reader(ReadOptions::UNVALIDATED)).await
     }
 
-    async fn catch_up(&self, txn: &mut Txn) -> Result<Arc<CatalogSnapshot>> {
+    async fn catch_up(&self, txn: &mut dyn KvRead) -> Result<Arc<CatalogSnapshot>> {
         let (version, log) = read_version(txn, None).await?;
         if let Some(found) = self.cache.read().find(version) {
             return Ok(found);
@@ -112,12 +109,7 @@ impl CatalogStore {
 
     /// The same without waiting for anything: this node knows the version, and it is one at hand.
     pub fn current(&self, txn: &mut Txn) -> Option<Arc<CatalogSnapshot>> {
-        let known = self.kv.watched_at(txn.read_timestamp()).or_else(|| {
-            txn.glance(true);
-            let known = txn.read_known(&VERSION_KEY);
-            txn.glance(false);
-            known
-        });
+        let known = self.kv.watched_at(txn.read_timestamp()).or_else(|| txn.reader(ReadOptions::UNVALIDATED).get_cached(&VERSION_KEY));
         self.at_hand(&known?)
     }
 
@@ -179,7 +171,7 @@ impl CatalogStore {
 }
 
 /// A log; empty if there is none.
-pub(super) async fn read_log(txn: &mut Txn, key: &Key) -> Result<ChangeLog> {
+pub(super) async fn read_log(txn: &mut dyn KvRead, key: &Key) -> Result<ChangeLog> {
     decode_log(read(txn, key.clone()).await?.as_ref())
 }
 
@@ -188,7 +180,7 @@ fn decode_log(row: Option<&Bytes>) -> Result<ChangeLog> {
 }
 
 /// Version and log of the catalog: as of the transaction's snapshot, or the newest, locked.
-pub(super) async fn read_version(txn: &mut Txn, lock: Option<Locking>) -> Result<(u64, ChangeLog)> {
+pub(super) async fn read_version(txn: &mut dyn KvRead, lock: Option<Locking>) -> Result<(u64, ChangeLog)> {
     let get = |key: &Key| Get { key: key.clone(), columns: Columns::All, lock };
     match &txn.get(vec![get(&VERSION_KEY), get(&LOG_KEY)]).await?[..] {
         [Got::Value(Some(version)), Got::Value(log)] => Ok((decode("catalog version", version)?, decode_log(log.as_ref())?)),
@@ -197,7 +189,7 @@ pub(super) async fn read_version(txn: &mut Txn, lock: Option<Locking>) -> Result
 }
 
 /// Calls `take` with every row whose key begins with `tail`.
-pub(super) async fn each_row(txn: &mut Txn, tail: &[u8], mut take: impl FnMut(&Key, &Bytes) -> Result<()>) -> Result<()> {
+pub(super) async fn each_row(txn: &mut dyn KvRead, tail: &[u8], mut take: impl FnMut(&Key, &Bytes) -> Result<()>) -> Result<()> {
     let mut span = Some(Span::prefix(catalog_key(tail)));
     while let Some(rest) = span {
         let scan = Scan {
@@ -223,7 +215,7 @@ pub(super) fn oid_at_end(key: &Key) -> Option<Oid> {
 }
 
 /// The whole catalog.
-async fn load(txn: &mut Txn) -> Result<CatalogSnapshot> {
+async fn load(txn: &mut dyn KvRead) -> Result<CatalogSnapshot> {
     let mut snapshot = CatalogSnapshot::default();
     each_row(txn, b"d", |_, value| snapshot.insert_stored(value)).await?;
     for table in load_statistics(txn).await? {
@@ -239,7 +231,7 @@ async fn load(txn: &mut Txn) -> Result<CatalogSnapshot> {
 }
 
 /// A later catalog than `before`, in which only `objects` are others.
-async fn follow(txn: &mut Txn, before: &CatalogSnapshot, objects: BTreeSet<Changed>) -> Result<CatalogSnapshot> {
+async fn follow(txn: &mut dyn KvRead, before: &CatalogSnapshot, objects: BTreeSet<Changed>) -> Result<CatalogSnapshot> {
     let mut snapshot = before.clone();
     if objects.contains(&LAGS_CHANGED) {
         snapshot.stored.lags = Arc::new(Lags::read(txn).await?);

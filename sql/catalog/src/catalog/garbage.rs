@@ -180,8 +180,8 @@ async fn written_at(store: &CatalogStore, garbage: Garbage) -> Result<Timestamp>
         .internal(move |txn| {
             Box::pin(async move {
                 let got = txn.get(vec![Get { key: garbage_key(garbage), columns: Columns::Existence, lock: None }]).await?;
-                let is_known = matches!(got[..], [Got::Value(Some(_))]) && txn.newest_seen() > Timestamp::ZERO;
-                Ok(if is_known { txn.newest_seen() } else { txn.read_timestamp() })
+                let is_known = matches!(got[..], [Got::Value(Some(_))]) && txn.status().newest_seen() > Timestamp::ZERO;
+                Ok(if is_known { txn.status().newest_seen() } else { txn.read_timestamp() })
             })
         })
         .await

@@ -1,4 +1,4 @@
-//! Storage that a transaction loads before its commit publishes it (`Txn::ingest`).
+//! Storage that a transaction loads before its commit publishes it (`BulkWrites::ingest`).
 //!
 //! A failed load leaves rows for a while, and in backups for good. So no later table or index may get their prefix. Storage ids are OIDs, which a
 //! rollback does not give back. The ordinary ids of indexes do come back, so an index that is ingested gets an id that contains an OID.

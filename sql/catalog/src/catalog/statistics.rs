@@ -14,8 +14,8 @@ use std::sync::{Arc, LazyLock};
 use bytes::Bytes;
 use meridian_storage::grown::{self, Writer};
 use meridian_storage::{Key, Version};
-use meridian_txn::Txn;
-use meridian_txn::api::{Expect, Fingerprint, TxnOptions};
+use meridian_txn::api::{Expect, Fingerprint, ReadOptions, TxnOptions};
+use meridian_txn::{KvRead, Txn};
 
 use super::descriptor::Oid;
 use super::distribution::{Known, StoredDetail};
@@ -130,10 +130,8 @@ impl CatalogStore {
                         txn.put(statistics_key(table.table), encode(&table.rows)?, Expect::AsRead)?;
                         txn.put(column_statistics_key(table.table), table.stored_columns(active)?, Expect::AsRead)?;
                     }
-                    txn.glance(true);
-                    let catalog_log = read_log(txn, &LOG_KEY).await;
-                    txn.glance(false);
-                    if !catalog_log?.names_kept {
+                    let catalog_log = read_log(&mut txn.reader(ReadOptions::UNVALIDATED), &LOG_KEY).await?;
+                    if !catalog_log.names_kept {
                         // Nodes of a release that knows no logs look at the version alone.
                         bump_version(txn).await?;
                     }
@@ -235,7 +233,7 @@ impl CatalogSnapshot {
 }
 
 /// All statistics that are stored.
-pub(super) async fn load_statistics(txn: &mut Txn) -> Result<Vec<TableStatistics>> {
+pub(super) async fn load_statistics(txn: &mut dyn KvRead) -> Result<Vec<TableStatistics>> {
     let mut found: BTreeMap<Oid, TableStatistics> = BTreeMap::new();
     each_row(txn, b"s", |key, value| {
         let Some(table) = oid_at_end(key) else { return Ok(()) };

@@ -30,7 +30,7 @@ use std::sync::{Arc, LazyLock};
 use bytes::Bytes;
 use meridian_storage::{Key, Span};
 use meridian_txn::api::{Columns, Expect, Fingerprint, Get, Got, Known, KvError, LockWait, TxnOptions};
-use meridian_txn::{Kv, Txn};
+use meridian_txn::{Kv, KvRead, Txn};
 use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
 
@@ -305,7 +305,7 @@ impl CatalogStore {
     /// Commits changes of `catalog` that no session has made.
     pub(super) async fn commit_changes(&self, txn: &mut Txn, catalog: &CatalogSnapshot, mut changes: CatalogChanges) -> Result<()> {
         let at = txn.read_timestamp();
-        txn.rely_on(&changes.take_relied(), catalog.stored.whole(), at);
+        txn.declare().known_values(&changes.take_relied(), catalog.stored.whole(), at);
         changes.flush(txn).await?;
         let sealed = changes.seal(txn, LockWait::Block(None)).await?;
         crate::fence::apply(txn);
@@ -346,7 +346,7 @@ impl CatalogStore {
     }
 }
 
-pub(super) async fn read(txn: &mut Txn, key: Key) -> Result<Option<Bytes>> {
+pub(super) async fn read(txn: &mut dyn KvRead, key: Key) -> Result<Option<Bytes>> {
     match txn.get(vec![Get { key, columns: Columns::All, lock: None }]).await?.pop() {
         Some(Got::Value(value)) => Ok(value),
         _ => Err(SqlError::internal("a read without a lock was skipped")),

@@ -70,7 +70,7 @@ impl<'e> LockColumn<'e> {
         };
         let evaluated = evaluate();
         if !calls.is_empty() {
-            cx.txn.probe_leaseholder(false);
+            cx.txn.routing().probe_leaseholder(false);
             let results = cx.cancel.clone().run(cx.functions.call_advisory(self.function, &calls)).await??;
             positions.into_iter().zip(results).for_each(|(position, result)| out.datums[position] = result);
             after_call(self.function, cx).await?;
@@ -82,7 +82,7 @@ impl<'e> LockColumn<'e> {
 /// After a wait for a lock, the transaction must see what the previous holder did. Its snapshot may be older than the wait.
 pub(super) async fn after_call(function: &FunctionDef, cx: &mut ExecContext<'_>) -> Result<()> {
     if is_blocking(function) {
-        cx.cancel.clone().run(cx.txn.advance()).await?.map_err(kv_error)?;
+        cx.cancel.clone().run(cx.txn.snapshot().advance()).await?.map_err(kv_error)?;
     }
     Ok(())
 }

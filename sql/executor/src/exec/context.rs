@@ -13,8 +13,8 @@ use futures::FutureExt as _;
 use meridian_clock::Rng;
 pub use meridian_sql_catalog::system_tables::SystemTables;
 use meridian_storage::{Key, Span};
-use meridian_txn::api::{Expect, Get, Got, KvError, LockWait, Page, Scan};
-use meridian_txn::{Kv, Txn};
+use meridian_txn::api::{Expect, Get, Got, KvError, LockWait, Page, ReadOptions, Scan};
+use meridian_txn::{Kv, KvRead as _, Txn};
 use rustc_hash::FxHashMap;
 
 use super::cancel::CancelToken;
@@ -39,6 +39,7 @@ use crate::catalog::descriptor::{Oid, RelationDescriptor, TableDescriptor};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::trigger::Trigger;
 use crate::error::{Result, SqlError, SqlState};
+use crate::exec::scan::span_pages::SpanPages;
 use crate::functions::{CatalogLookup, EvalContext, FunctionDef, SessionView};
 use crate::plan::expr::Expr;
 use crate::plan::node::{Plan, RowChecks};
@@ -206,6 +207,8 @@ pub struct ExecContext<'a> {
     pub read_only: bool,
     /// How many rows are wanted of the next batch, for what locks them.
     pub pace: Pace,
+    /// The options of reads. [`Self::with_reads`] changes them for some operators.
+    pub reads: ReadOptions,
     /// What the execution remembers; swapped in by [`super::Execution`].
     pub state: ExecState,
 }
@@ -223,6 +226,8 @@ pub struct ExecState {
     pub(crate) work_tables: FxHashMap<usize, Arc<Vec<super::batch::RowBatch>>>,
     /// Foreign key work of this statement.
     pub(crate) checks: StatementChecks,
+    /// Those that [`ExecContext::row_checks`] has bound.
+    pub(crate) row_checks: Vec<(Arc<RelationDescriptor>, Arc<RowChecks>)>,
     /// Its triggers.
     pub(crate) triggers: StatementTriggers,
     /// Whether other statements may run while it writes.
@@ -321,12 +326,13 @@ impl ExecContext<'_> {
         self.get_at_most(gets, usize::MAX).await
     }
 
-    /// `Txn::get_at_most`, given up on cancellation.
+    /// `Reader::get_at_most`, given up on cancellation.
     pub(crate) async fn get_at_most(&mut self, gets: Vec<Get>, rows: usize) -> Result<Vec<Got>> {
         if gets.is_empty() {
             return Ok(Vec::new());
         }
-        let outcome = self.cancel.run(reading(self.functions.monitor(), self.txn.get_at_most(gets, rows))).await?;
+        let outcome =
+            self.cancel.run(reading(self.functions.monitor(), self.txn.reader(self.reads.clone()).get_at_most(gets, rows))).await?;
         let found = self.outcome(outcome)?;
         let bytes = found.iter().map(|got| if let Got::Value(Some(value)) = got { value.len() } else { 0 });
         if bytes.sum::<usize>() > LIGHT_BYTES {
@@ -337,7 +343,7 @@ impl ExecContext<'_> {
 
     /// [`Self::get`] of one key. Where this node can answer at once, it needs no list and no boxed future.
     pub(crate) async fn get_one(&mut self, get: &Get) -> Result<Got> {
-        let Some(outcome) = self.txn.try_get(get) else {
+        let Some(outcome) = self.txn.reader(self.reads.clone()).try_get(get) else {
             let found = Box::pin(self.get(vec![get.clone()])).await?.pop();
             return found.ok_or_else(|| SqlError::internal("a read without an answer"));
         };
@@ -362,9 +368,10 @@ impl ExecContext<'_> {
         }
     }
 
-    /// What `Txn::scan` answers, or `Txn::scan_snapshot_rows` if `of_snapshot`.
+    /// What `Txn::scan` answers, or `Reader::scan_snapshot_rows` if `of_snapshot`.
     pub(super) async fn scan_stored(&mut self, scan: Scan, of_snapshot: bool) -> Result<Result<Page, KvError>> {
-        let read = if of_snapshot { self.txn.scan_snapshot_rows(scan) } else { self.txn.scan(scan) };
+        let mut reader = self.txn.reader(self.reads.clone());
+        let read = if of_snapshot { reader.scan_snapshot_rows(scan) } else { reader.scan(scan) };
         self.cancel.run(reading(self.functions.monitor(), read)).await
     }
 
@@ -378,36 +385,37 @@ impl ExecContext<'_> {
         Ok(page)
     }
 
-    /// `Txn::scan_snapshot_rows`, given up on cancellation.
+    /// `Reader::scan_snapshot_rows`, given up on cancellation.
     pub(crate) async fn scan_snapshot_rows(&mut self, scan: Scan) -> Result<Page> {
         self.scan_page(scan, true).await
     }
 
-    /// `Txn::check_not_moved`, given up on cancellation.
+    /// `RowIdentity::check_not_moved`, given up on cancellation.
     pub(crate) async fn check_not_moved(&mut self, keys: &[Key]) -> Result<()> {
         if keys.is_empty() {
             return Ok(());
         }
-        let outcome = self.cancel.run(self.txn.check_not_moved(keys)).await?;
+        let outcome = self.cancel.run(self.txn.row_identity().check_not_moved(keys)).await?;
         self.outcome(outcome)
     }
 
-    /// See `Txn::lock_absent`.
+    /// See `Reader::lock_absent`.
     pub(crate) async fn lock_absent(&mut self, keys: &[Key], lock: meridian_txn::api::Locking) -> Result<Vec<Got>> {
-        let outcome = self.cancel.run(reading(self.functions.monitor(), self.txn.lock_absent(keys, lock))).await?;
+        let outcome =
+            self.cancel.run(reading(self.functions.monitor(), self.txn.reader(self.reads.clone()).lock_absent(keys, lock))).await?;
         self.outcome(outcome)
     }
 
-    /// `Txn::locked_by_others`, given up on cancellation.
+    /// `RowLocks::locked_by_others`, given up on cancellation.
     pub(crate) async fn locked_by_others(&mut self, span: Span) -> Result<Option<Vec<Key>>> {
-        let outcome = self.cancel.run(self.txn.locked_by_others(span)).await?;
+        let outcome = self.cancel.run(self.txn.row_locks().locked_by_others(span)).await?;
         self.outcome(outcome)
     }
 
-    /// `Txn::scan_many`, given up on cancellation.
+    /// `Reader::scan_many`, given up on cancellation.
     pub(crate) async fn scan_many(&mut self, scans: Vec<Scan>) -> Result<Vec<Page>> {
         let asked = if scans.iter().any(may_have_references) { scans.clone() } else { Vec::new() };
-        let outcome = self.cancel.run(reading(self.functions.monitor(), self.txn.scan_many(scans))).await?;
+        let outcome = self.cancel.run(reading(self.functions.monitor(), self.txn.reader(self.reads.clone()).scan_many(scans))).await?;
         let outcome_of = |at: usize| outcome.as_ref().map(|pages| &pages[at]);
         if asked.iter().enumerate().any(|(at, scan)| is_incomplete(scan, outcome_of(at), self)) {
             return self.complete_pages(asked, outcome.ok()).boxed().await;
@@ -421,7 +429,8 @@ impl ExecContext<'_> {
 
     /// [`Self::scan_many`] for single rows whose large values the caller loads later, with [`Self::complete_rows`].
     pub(in crate::exec) async fn scan_many_stored(&mut self, scans: Vec<Scan>) -> Result<Vec<Page>> {
-        let outcome = self.cancel.run(reading(self.functions.monitor(), self.txn.scan_many(scans.clone()))).await?;
+        let outcome =
+            self.cancel.run(reading(self.functions.monitor(), self.txn.reader(self.reads.clone()).scan_many(scans.clone()))).await?;
         match outcome {
             Err(error) if super::program::deferred::failed_row(&error).is_some() => self.complete_pages(scans, None).boxed().await,
             outcome => self.outcome(outcome),
@@ -440,26 +449,30 @@ impl ExecContext<'_> {
         Ok(pages)
     }
 
-    /// `Txn::scan_ranges`, given up on cancellation.
+    /// `Routing::scan_ranges`, given up on cancellation.
     pub(crate) async fn scan_ranges(&mut self, span: Span, most: usize) -> Result<Vec<Span>> {
-        let outcome = self.cancel.run(self.txn.scan_ranges(span, most)).await?;
+        let outcome = self.cancel.run(self.txn.routing().scan_ranges(span, most)).await?;
         self.outcome(outcome)
     }
 
     /// The first rows of each scan, as many as its limit says. A page may end before them, among rows that are dead.
     pub(crate) async fn scan_firsts(&mut self, scans: Vec<Scan>) -> Result<Vec<Page>> {
-        let mut pages = self.scan_many(scans.clone()).await?;
-        for (scan, page) in scans.iter().zip(&mut pages) {
-            while (page.rows.len() as u64) < scan.limit_rows
-                && let Some(span) = page.resume.take()
-            {
-                let limit_rows = scan.limit_rows - page.rows.len() as u64;
-                let more = self.scan(Scan { span, limit_rows, ..scan.clone() }).await?;
-                page.rows.extend(more.rows);
-                page.resume = more.resume;
+        let (mut unread, mut pages) = (SpanPages::firsts(scans.into_iter().enumerate()), Vec::<Page>::new());
+        while let Some((at, more)) = unread.next(self).await? {
+            match pages.get_mut(at) {
+                Some(page) => {
+                    page.rows.extend(more.rows);
+                    page.resume = more.resume;
+                }
+                None => pages.push(more),
             }
         }
         Ok(pages)
+    }
+
+    /// Whether a lock on `key` would be answered by a nearby replica instead of being taken.
+    pub(crate) fn reads_optimistically(&self, key: &Key) -> bool {
+        self.reads.optimistic && self.txn.topology().can_read_optimistically(key)
     }
 
     /// How long to wait for a lock that the plan leaves to the session.
@@ -468,6 +481,17 @@ impl ExecContext<'_> {
             LockWait::Block(None) => LockWait::Block(self.lock_timeout),
             other => other,
         }
+    }
+
+    /// [`TableExpressions::row_checks`], bound once in a statement.
+    pub(crate) fn row_checks(&mut self, relation: &Arc<RelationDescriptor>) -> Result<Arc<RowChecks>> {
+        if let Some((_, checks)) = self.state.row_checks.iter().find(|(bound, _)| Arc::ptr_eq(bound, relation)) {
+            return Ok(checks.clone());
+        }
+        let checks = self.expressions.row_checks(relation)?;
+        self.state.row_checks.retain(|(bound, _)| bound.id != relation.id);
+        self.state.row_checks.push((relation.clone(), checks.clone()));
+        Ok(checks)
     }
 
     /// A relation by OID, which the catalog must have.
@@ -496,18 +520,18 @@ pub(crate) fn kv_error(error: KvError) -> SqlError {
 impl ExecContext<'_> {
     /// Lets the transaction spill its writes if they are many. A writer calls this between rows or batches.
     pub(crate) async fn spill_writes(&mut self) -> Result<()> {
-        if !self.txn.is_spill_due() {
+        if !self.txn.status().is_spill_due() {
             return Ok(());
         }
-        let outcome = self.cancel.run(self.txn.spill()).await?;
+        let outcome = self.cancel.run(self.txn.bulk_writes().spill()).await?;
         self.outcome(outcome)
     }
 
     /// The transaction's last write of `key`, buffered or spilled: a value, or `None` for a delete.
     pub(crate) async fn own_write(&mut self, key: &Key) -> Result<Option<Option<Bytes>>> {
-        match self.txn.own_write(key) {
-            None if self.txn.may_have_spilled(key) => {
-                let outcome = self.cancel.run(self.txn.spilled_write(key)).await?;
+        match self.txn.status().own_write(key) {
+            None if self.txn.status().may_have_spilled(key) => {
+                let outcome = self.cancel.run(self.txn.bulk_writes().spilled_write(key)).await?;
                 self.outcome(outcome)
             }
             buffered => Ok(buffered),
@@ -516,7 +540,7 @@ impl ExecContext<'_> {
 
     /// Those of `keys` that the statement has written, in a transaction that has spilled.
     pub(crate) async fn written_by_statement(&mut self, keys: Vec<Key>) -> Result<Vec<Key>> {
-        let outcome = self.cancel.run(self.txn.written_by_statement(keys)).await?;
+        let outcome = self.cancel.run(self.txn.bulk_writes().written_by_statement(keys)).await?;
         self.outcome(outcome)
     }
 

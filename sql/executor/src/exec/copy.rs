@@ -1,7 +1,7 @@
 //! Bulk loading (COPY FROM, and INSERT of many rows): rows written in batches with the checks of INSERT and its foreign key notes.
 //!
 //! A load that fits one batch is written as an INSERT would: one batched locking read of its unique keys, then the buffer. A longer one is laid early
-//! (`Txn::lay`): its rows become index entries as they come, batch after batch goes out as intents that must be new, while the next one is parsed. So an
+//! (`BulkWrites::write_intents`): its rows become index entries as they come, batch after batch goes out as intents that must be new, while the next one is parsed. So an
 //! error may come a few batches after the row that is to blame; the entries of the last batches are kept to name it.
 //!
 //! A large load into new storage writes no intents (`ingest`).
@@ -277,7 +277,7 @@ impl BulkWriter {
                 }
             }
             for portion in portions(entries) {
-                cx.cancel.run(cx.txn.lay(portion)).await?.map_err(kv_error)?;
+                cx.cancel.run(cx.txn.bulk_writes().write_intents(portion)).await?.map_err(kv_error)?;
             }
         }
         Ok(())
@@ -317,7 +317,7 @@ impl BulkWriter {
         if let Method::Files(files) = &mut self.method {
             files.finish(&self.writer, cx).await?;
         }
-        cx.cancel.run(cx.txn.settle_laid()).await?.map_err(kv_error)
+        cx.cancel.run(cx.txn.bulk_writes().flush_intents()).await?.map_err(kv_error)
     }
 }
 

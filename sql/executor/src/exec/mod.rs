@@ -50,6 +50,7 @@ pub mod memory;
 pub mod monitor;
 mod point;
 pub mod program;
+mod read_scope;
 pub mod relational;
 pub mod routine;
 pub mod scan;
@@ -223,7 +224,7 @@ impl Execution {
         }
         let compiled = &*self.compiled;
         // The locks of a query are there to protect what the client does next.
-        cx.txn.require_unbroken_locks(!compiled.writes());
+        cx.reads.unbroken_locks = !compiled.writes();
         let in_use = cx.deferred.triggers.in_use.len();
         let result = match (&mut self.operators, &compiled.point) {
             (Some(operators), _) => {
@@ -239,7 +240,7 @@ impl Execution {
         };
         cx.deferred.triggers.in_use.truncate(in_use);
         Reentry::end_watch(cx);
-        cx.txn.require_unbroken_locks(false);
+        cx.reads.unbroken_locks = false;
         (self.affected, self.done) = (cx.state.affected, true);
         if let Some(operators) = &mut self.operators {
             std::mem::swap(&mut cx.state, &mut operators.state);

@@ -151,7 +151,7 @@ pub(crate) fn is_used_in(returning: Option<&[Expr]>) -> bool {
 pub(crate) async fn call(function: &'static FunctionDef, args: &[Datum], cx: &mut ExecContext<'_>) -> Result<Datum> {
     if !matches!(function.name, "clock_timestamp" | "currval" | "lastval" | "pg_notify" | "set_config" | "uuidv7") {
         // A transaction that began again at another node would repeat what no rollback takes back.
-        cx.txn.probe_leaseholder(false);
+        cx.txn.routing().probe_leaseholder(false);
     }
     let named = match (function.name, args.first()) {
         ("nextval" | "currval" | "setval" | "pg_sequence_last_value", Some(Datum::Oid(oid))) => Some(*oid),
@@ -205,7 +205,7 @@ async fn call_other(function: &'static FunctionDef, args: &[Datum], cx: &mut Exe
         }
         ("pg_trigger_depth", []) => Ok(Datum::Int4(cx.deferred.triggers.depth)),
         ("pg_export_snapshot", []) => {
-            cx.txn.pin_snapshot();
+            cx.txn.snapshot().pin();
             cx.functions.export_snapshot(cx.txn.read_timestamp()).map(|name| Datum::Text(name.into()))
         }
         _ => {
@@ -293,7 +293,7 @@ async fn nextval(oid: Oid, cx: &mut ExecContext<'_>) -> Result<i64> {
     let sequence = sequence_of(&relation)?;
     check_writable("nextval", &relation, cx)?;
     let (key, rule) = counter_of(&relation, cx)?;
-    if let Some(own) = cx.txn.own_write(&key) {
+    if let Some(own) = cx.txn.status().own_write(&key) {
         let value = Box::pin(nextval_of_own(&relation, sequence, (key, rule), own, cx)).await?;
         cx.sequences.gave(oid, value);
         return Ok(value);
@@ -329,7 +329,7 @@ async fn nextval_of_own(
     let counters = Counters::of(relation);
     // The other regions follow in the same transaction.
     for (other, state) in counters.rows(rule.after(&next)).into_iter().skip(1).filter(|(other, _)| *other != key).collect::<Vec<_>>() {
-        let own = cx.txn.own_write(&other).flatten().map(|row| CountState::decode(&row)).transpose().map_err(kv_error)?;
+        let own = cx.txn.status().own_write(&other).flatten().map(|row| CountState::decode(&row)).transpose().map_err(kv_error)?;
         if own.is_some_and(|own| last_used(own) < last_used(state)) {
             cx.put(other, state.encode(), Expect::AsRead)?;
         }
@@ -355,7 +355,7 @@ async fn take(
     let wanted = rows.div_ceil(cache).saturating_mul(cache);
     let counting = cx.kv.count(SessionId(cx.session.backend_pid), key, &rule, wanted);
     let grant = cx.cancel.run(counting).await?.map_err(kv_error)?.ok_or_else(|| at_its_end(relation, sequence))?;
-    cx.txn.also_waited(grant.trips);
+    cx.txn.routing().count_trips(grant.trips);
     if !relation.counter_regions.is_empty() {
         cx.kv.announce_draw(key, &rule, Counters::of(relation).followers(key));
     }
@@ -396,8 +396,8 @@ async fn setval(oid: Oid, value: i64, called: bool, cx: &mut ExecContext<'_>) ->
         let stored_at = |key: &Key| compared.iter().zip(stored).skip(1).find(|(other, _)| *other == key).and_then(|(_, state)| *state);
         rows.iter().filter(|(key, state)| stored_at(key).is_none_or(|stored| last_used(stored) < last_used(*state))).cloned().collect()
     };
-    if cx.txn.own_write(&key).is_some() {
-        let own_state = |key: &Key| cx.txn.own_write(key).flatten().map(|row| CountState::decode(&row)).transpose();
+    if cx.txn.status().own_write(&key).is_some() {
+        let own_state = |key: &Key| cx.txn.status().own_write(key).flatten().map(|row| CountState::decode(&row)).transpose();
         let stored = compared.iter().map(own_state).collect::<Result<Vec<_>, _>>().map_err(kv_error)?;
         to_write(&stored).into_iter().try_for_each(|(key, state)| cx.put(key, state.encode(), Expect::AsRead))?;
     } else {
@@ -422,7 +422,7 @@ async fn raise(keys: &[Key], rule: &CountRule, past: i64, cx: &mut ExecContext<'
     let (kv, session) = (&cx.kv, SessionId(cx.session.backend_pid));
     let raises: Vec<_> = keys.iter().map(|key| kv.raise_counter(session, key, rule, past)).collect();
     let trips = cx.cancel.run(futures::future::try_join_all(raises)).await?.map_err(kv_error)?;
-    cx.txn.also_waited(trips.into_iter().fold(Trips::default(), Trips::beside));
+    cx.txn.routing().count_trips(trips.into_iter().fold(Trips::default(), Trips::beside));
     Ok(())
 }
 
@@ -453,7 +453,7 @@ async fn change(
         // Not to be cancelled half-way: a commit given up on may still have happened.
         match txn.commit().await {
             Ok(_) => {
-                cx.txn.also_waited(txn.stats().trips);
+                cx.txn.routing().count_trips(txn.status().stats().trips);
                 return Ok(());
             }
             Err(KvError::Retry { .. } | KvError::Deadlock { .. }) => txn.restart(),

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use meridian_storage::Span;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::row::references;
-use meridian_txn::api::{Columns, Scan};
+use meridian_txn::api::{Columns, Scan, Validation};
 
 use super::context::ExecContext;
 use crate::catalog::colocation::index_spans;
@@ -168,10 +168,7 @@ fn entries_of(catalog: &CatalogSnapshot, relation: &RelationDescriptor) -> Vec<E
 async fn measure(all: &[Entries], cx: &mut ExecContext<'_>) -> Result<Size> {
     let mut size = Size::default();
     for entries in all {
-        cx.txn.glance(true);
-        let read = key_and_value_bytes(entries, cx).await;
-        cx.txn.glance(false);
-        let (keys, values) = read?;
+        let (keys, values) = key_and_value_bytes(entries, &mut cx.validating(Validation::Never)).await?;
         let for_table = match (entries.holds_rows, entries.index) {
             (true, Some(_)) => values,
             (true, None) => keys + values,

@@ -82,7 +82,7 @@ pub async fn draw(kv: &Kv, session: SessionId, txn: &mut Txn) -> Result<u64> {
     loop {
         let grant = kv.count(session, &sequence_key(COUNTER), &RULE, 1).await.map_err(kv_error)?;
         let grant = grant.ok_or_else(exhausted)?;
-        txn.also_waited(grant.trips);
+        txn.routing().count_trips(grant.trips);
         let id = grant.numbers.first.unsigned_abs();
         if id as u32 >= FIRST_NORMAL_XID {
             return Ok(id);
@@ -169,7 +169,7 @@ fn require_unchanged(table: Oid, values: &[Datum], cx: &ExecContext<'_>) -> Resu
         return Ok(());
     }
     let key = row_key(table, values, cx)?;
-    if cx.txn.is_newer_than_snapshot(&key) { Err(RetryCause::ChangedBeforeLock.at(key).into()) } else { Ok(()) }
+    if cx.txn.status().is_newer_than_snapshot(&key) { Err(RetryCause::ChangedBeforeLock.at(key).into()) } else { Ok(()) }
 }
 
 /// The stored key of the row with this primary key.

@@ -17,8 +17,8 @@ use meridian_clock::Rng;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::row::{ColumnValue, has_references, references};
 use meridian_storage::{Key, Span};
-use meridian_txn::api::{Columns, KvError, Page, Scan};
-use meridian_txn::{Kv, Txn};
+use meridian_txn::api::{Columns, KvError, Page, ReadOptions, Scan};
+use meridian_txn::{Kv, KvRead as _, Txn};
 use rand::Rng as _;
 
 use super::WIDE_BYTES;
@@ -119,13 +119,6 @@ impl Reader<'_> {
     /// At most `wanted` rows of those in `spans`.
     pub async fn sample(&mut self, spans: &[Span], wanted: usize, complete: Completion<'_>) -> Result<Sample> {
         self.cancel.enter().await;
-        self.txn.glance(true);
-        let outcome = self.sample_within(spans, wanted, complete).await;
-        self.txn.glance(false);
-        outcome
-    }
-
-    async fn sample_within(&mut self, spans: &[Span], wanted: usize, complete: Completion<'_>) -> Result<Sample> {
         let mut pass = Pass::new(self.entries.width, wanted);
         let mut may_cut = true;
         for span in spans {
@@ -184,13 +177,13 @@ impl Reader<'_> {
 
     async fn page(&mut self, span: Span, limit_rows: u64) -> Result<Page> {
         let cancel = self.cancel.clone();
-        Self::run(&cancel, self.txn.scan(scan(span, limit_rows))).await
+        Self::run(&cancel, self.txn.reader(ReadOptions::UNVALIDATED).scan(scan(span, limit_rows))).await
     }
 
     /// The first page of each scan.
     pub(super) async fn pages(&mut self, scans: Vec<Scan>) -> Result<Vec<Page>> {
         let cancel = self.cancel.clone();
-        Self::run(&cancel, self.txn.scan_many(scans)).await
+        Self::run(&cancel, self.txn.reader(ReadOptions::UNVALIDATED).scan_many(scans)).await
     }
 
     /// A sample of a large table; `None` if nobody can cut it.

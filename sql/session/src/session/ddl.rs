@@ -273,7 +273,7 @@ impl Session {
         db.check_archive_stores(&changes.new_confinements()).await?;
         self.note_altered(&changed, &changes);
         let txn = self.transaction();
-        new_tables::new_spans(&changed.before, &changes).into_iter().for_each(|span| txn.kv.declare_private(span));
+        new_tables::new_spans(&changed.before, &changes).into_iter().for_each(|span| txn.kv.declare().private_span(span));
         changes.prepare_ranges(&db.kv, txn.kv.as_mut()).await?;
         let snapshot = changes.flush(txn.kv.as_mut()).await?;
         (txn.catalog, txn.changes) = (Some(snapshot), Some(changes));
@@ -445,7 +445,7 @@ impl Session {
         let (relation, uses) = uses::of(|| catalog.relations.get(&table).cloned());
         let relation = relation.ok_or_else(|| SqlError::internal("the table vanished"))?;
         let txn = self.transaction();
-        txn.kv.rely_on(&catalog.known(&uses), catalog.stored.whole(), txn.catalog_at);
+        txn.kv.declare().known_values(&catalog.known(&uses), catalog.stored.whole(), txn.catalog_at);
         txn.kv.begin_statement();
         Ok(relation)
     }

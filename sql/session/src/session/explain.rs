@@ -32,7 +32,7 @@ pub(super) fn fields(options: &ExplainOptions) -> Arc<[Field]> {
 impl Session {
     /// What the open transaction has waited for so far.
     fn trips(&self) -> Trips {
-        self.txn.as_ref().map_or_else(Trips::default, |txn| txn.kv.stats().trips)
+        self.txn.as_ref().map_or_else(Trips::default, |txn| txn.kv.status().stats().trips)
     }
 
     /// `None` unless the database and the gateway have regions. Replicas nearby answer a read in the past.

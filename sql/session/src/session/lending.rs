@@ -143,6 +143,7 @@ impl<'a> Lender<'a> {
             autocommit,
             read_only,
             pace,
+            reads,
             state,
         } = self.caller.session.lend(self.catalog.clone(), params, commit, memory, spill)?;
         let Borrowed { txn, sequences, deferred, rng, .. } = parts.borrowed();
@@ -168,6 +169,7 @@ impl<'a> Lender<'a> {
             autocommit,
             read_only,
             pace,
+            reads,
             state,
         })
     }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use meridian_clock::heavy;
 use meridian_storage::Key;
-use meridian_txn::api::{Isolation, KvError, ObjectLock, RetryCause, SnapshotHold, View};
+use meridian_txn::api::{Isolation, KvError, ObjectLock, ReadOptions, RetryCause, SnapshotHold, View};
 
 use super::access::error_redaction::reveal_row_values;
 use super::api::{Field, Format, ResultSink};
@@ -230,7 +230,7 @@ impl Session {
             let (is_first, is_read_committed) = (txn.is_unused(), txn.isolation == Isolation::ReadCommitted);
             let may_write = || planned.prepared.asked.calls_routines() || planned.prepared.asked.calls("pg_logical_emit_message");
             if commit == Commit::WithStatement && planned.prepared.read_only && !txn.explicit && !may_write() {
-                txn.kv.only_reads();
+                txn.kv.declare().read_only();
             }
             let point = match is_repeatable && self.env.routines.frozen.is_none() {
                 true if is_first => Some(self.restart_point()),
@@ -411,11 +411,11 @@ impl Session {
         if let Some(txn) = &mut self.txn {
             if self.env.routines.probe.is_some_and(|probe| probe.is_query) && self.env.routines.depth == 0 {
                 // A statement whose rows have left cannot begin again elsewhere.
-                txn.kv.probe_leaseholder(false);
+                txn.kv.routing().probe_leaseholder(false);
                 self.env.routines.probe = None;
             }
             let monitor = self.env.functions.statistics.monitor();
-            let seen = txn.kv.newest_seen();
+            let seen = txn.kv.status().newest_seen();
             let _waiting = monitor.waits_for(WaitEvent::ClockUncertainty);
             self.cancel.run(txn.kv.wait_reply()).await?;
             self.lag.wait_for(seen, Some(txn)).await;
@@ -468,7 +468,7 @@ impl Session {
     /// The same for a cursor: it sees what there is now, whenever its rows are asked for.
     pub(super) fn running_from_now(&mut self, planned: &Planned) -> Running {
         let view = self.env.routines.frozen.or_else(|| self.txn.as_ref().map(|txn| txn.kv.view()));
-        let hold = self.txn.as_mut().zip(view).map(|(txn, view)| txn.kv.hold_snapshot(view));
+        let hold = self.txn.as_mut().zip(view).map(|(txn, view)| txn.kv.snapshot().hold(view));
         Running { view, hold, ..self.running(planned, false) }
     }
 
@@ -482,7 +482,7 @@ impl Session {
         let (Some(txn), Some(view)) = (&mut self.txn, view) else { return None };
         let present = txn.kv.view();
         (present != view).then(|| {
-            txn.kv.look_from(view);
+            txn.kv.snapshot().restore(view);
             present
         })
     }
@@ -510,12 +510,13 @@ impl Session {
             self.transaction().note_reads(&running.relations, &running.whole_rows, running.searches_vectors);
         }
         match &mut self.txn {
-            // This may be the statement of a routine or trigger, whose caller guesses.
-            Some(txn) if running.has_locking_clause => txn.kv.stop_guessing(),
+            // A lock that the client asks for must wait for its holder. This may be a statement of a trigger, whose caller reads optimistically.
+            Some(txn) if running.has_locking_clause => txn.reads_optimistically = false,
             Some(txn) if running.writes && commit == Commit::WithStatement => {
-                txn.kv.guess();
-                if is_first_batch && self.env.view.region().is_some() && plan::trips::locks_only_own_rows(running.execution.plan()) {
-                    txn.kv.guess_locked_rows();
+                txn.reads_optimistically = txn.kv.is_strict()
+                    || is_first_batch && self.env.view.region().is_some() && plan::trips::locks_only_own_rows(running.execution.plan());
+                if txn.reads_optimistically {
+                    txn.kv.declare().single_statement();
                 }
             }
             _ => {}
@@ -526,7 +527,7 @@ impl Session {
         if running.hold.is_none() {
             let kv = &mut self.transaction().kv;
             let view = kv.view();
-            running.hold = Some(kv.hold_snapshot(view));
+            running.hold = Some(kv.snapshot().hold(view));
         }
         if is_first_batch
             && self.may_differ_from(running.snapshot.as_ref())
@@ -553,7 +554,7 @@ impl Session {
         running.view = self.txn.as_ref().map(|txn| txn.kv.view());
         self.look_from(present);
         self.env.functions.statistics.count_spill(&running.spill);
-        if self.txn.as_ref().is_some_and(|txn| txn.kv.newest_seen() > txn.catalog_at) {
+        if self.txn.as_ref().is_some_and(|txn| txn.kv.status().newest_seen() > txn.catalog_at) {
             Box::pin(self.check_types_of_newer_rows(&running.relations)).await?;
         }
         self.apply_function_effects()?;
@@ -630,6 +631,7 @@ impl Session {
             autocommit: commit == Commit::WithStatement,
             read_only: txn.read_only,
             pace: Pace::all(txn.isolation),
+            reads: ReadOptions { optimistic: txn.reads_optimistically, ..ReadOptions::DEFAULT },
             state: Default::default(),
         })
     }

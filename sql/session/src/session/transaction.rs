@@ -79,7 +79,7 @@ pub(crate) struct OpenTransaction {
     pub portal_follows_settings: bool,
     /// Queries, and other statements that look at data, which the present attempt has run or is running nested statements for.
     pub(super) statements: u64,
-    /// Those of [`Txn::accesses`] that a restart does not lose: reads of the catalog, and all of earlier attempts.
+    /// Those of [`Status::accesses`] that a restart does not lose: reads of the catalog, and all of earlier attempts.
     pub(super) repeatable_accesses: u64,
     /// Reads in the past.
     pub in_the_past: bool,
@@ -87,6 +87,8 @@ pub(crate) struct OpenTransaction {
     pub(super) staleness: Option<Staleness>,
     /// Begun in the past only to plan a query (Parse, Bind); a statement that is executed meanwhile and does not ask for the past begins anew.
     pub only_planned: bool,
+    /// `ReadOptions::optimistic` of its statements.
+    pub(super) reads_optimistically: bool,
     pub(super) savepoints: Vec<NamedSavepoint>,
 }
 
@@ -121,7 +123,7 @@ impl OpenTransaction {
     /// Begins a new attempt, without locks and with a new snapshot. Savepoints stand at the new beginning.
     pub(super) fn restart(&mut self) {
         self.kv.restart();
-        (self.statements, self.repeatable_accesses) = (0, self.kv.accesses());
+        (self.statements, self.repeatable_accesses) = (0, self.kv.status().accesses());
         self.key_changes.rollback_to(0);
         self.locks.release_to(0);
         (self.catalog, self.view) = (None, CatalogView::default());
@@ -145,7 +147,7 @@ impl OpenTransaction {
 
     /// Whether a restart would lose nothing. The key-value transaction counts what is read, locked and written, whichever part of the session does it.
     pub(super) fn is_unused(&self) -> bool {
-        !self.has_statements() && (self.kv.accesses() == self.repeatable_accesses || Control::RestartReads.is_off())
+        !self.has_statements() && (self.kv.status().accesses() == self.repeatable_accesses || Control::RestartReads.is_off())
     }
 
     pub(super) fn is_outside_savepoints(&self) -> bool {
@@ -241,10 +243,10 @@ impl Session {
             session: SessionId(self.pid),
         });
         if let Some(lagged) = self.lagged_snapshot() {
-            kv.look_at_lagged(lagged);
+            kv.snapshot().retake_lagged(lagged);
         }
         if let Some(call) = &self.env.functions.proxy {
-            kv.run_for(call.gateway);
+            kv.declare().origin(call.gateway);
         }
         // One that takes the place of another goes back to where that one began.
         if self.settings_at_begin.is_none() {
@@ -282,6 +284,7 @@ impl Session {
             in_the_past: as_of.is_some(),
             staleness: bound.map(|bound| Staleness { bound, is_chosen: false }),
             only_planned: false,
+            reads_optimistically: false,
             savepoints: vec![],
         }
     }
@@ -481,7 +484,7 @@ impl Session {
         if self.txn.is_some() && self.has_temporary() {
             Box::pin(self.apply_on_commit()).await?;
         }
-        if self.txn.as_ref().is_some_and(|txn| txn.kv.has_recorded_changes()) {
+        if self.txn.as_ref().is_some_and(|txn| txn.kv.status().has_recorded_changes()) {
             Box::pin(self.prepare_recorded_commit()).await?;
         }
         if self.txn.is_some() {
@@ -504,10 +507,10 @@ impl Session {
                 let committed = match &mut txn.changes {
                     Some(changes) => {
                         if changes.is_shared() {
-                            txn.kv.rely_on(&changes.take_relied(), None, Timestamp::ZERO);
+                            txn.kv.declare().known_values(&changes.take_relied(), None, Timestamp::ZERO);
                         }
                         // The catalog's version is a counter: that other schema changes have raised it is no conflict.
-                        txn.kv.end_snapshot();
+                        txn.kv.snapshot().end();
                         Box::pin(cancel.run(changes.seal(txn.kv.as_mut(), wait))).await??
                     }
                     None => None,
@@ -632,7 +635,7 @@ impl Session {
         let at = find_savepoint(txn, name)?;
         let savepoint = &txn.savepoints[at];
         txn.kv.rollback_to(savepoint.kv)?;
-        txn.kv.unlock_since(savepoint.kv).await;
+        txn.kv.row_locks().unlock_since(savepoint.kv).await;
         txn.locks.release_to(savepoint.object_locks);
         txn.savepoints.truncate(at + 1);
         txn.failed = false;
@@ -704,7 +707,7 @@ impl Session {
                 txn.locks.release_to(txn.savepoints.last().map_or(0, |savepoint| savepoint.object_locks));
                 if let Some(last) = txn.savepoints.last() {
                     // What followed the last savepoint can only be rolled back.
-                    txn.kv.unlock_since(last.kv).await;
+                    txn.kv.row_locks().unlock_since(last.kv).await;
                     self.env.functions.advisory.rollback_to(last.locks).await;
                 } else {
                     // Nothing can go on from here, so nobody has to wait for what it locked until its client says ROLLBACK.

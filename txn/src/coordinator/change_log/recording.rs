@@ -40,7 +40,7 @@ impl Txn {
         (self.gateway.config.proposal_bytes_max / CHUNKS_AT_ONCE).clamp(1, CHUNK_BYTES_MAX)
     }
 
-    /// Appends a record for change streams. Savepoints and [`Txn::spill`] apply to it. Equal headers are stored once.
+    /// Appends a record for change streams. Savepoints and [`BulkWrites::spill`] apply to it. Equal headers are stored once.
     ///
     /// With a `placement`, the record stays in the range of `row`, or of another row with the same placement. Only from cluster version 10 on.
     pub fn record_change(&mut self, row: &Key, placement: Option<u64>, header: &Bytes, body: &[u8]) -> Result<(), KvError> {
@@ -59,11 +59,6 @@ impl Txn {
         }
         records.push(row, placement, header, body);
         Ok(())
-    }
-
-    /// Whether the transaction has records. Its commit then needs a label and a write.
-    pub fn has_recorded_changes(&self) -> bool {
-        self.recording.as_ref().is_some_and(|recording| recording.records.len() > 0)
     }
 
     pub(in crate::coordinator) fn has_many_records(&self) -> bool {

@@ -13,25 +13,26 @@ use meridian_clock::controls::Control;
 use meridian_replication::store::CLOSED_LAG;
 use meridian_storage::{Key, Version};
 
-use crate::api::{Columns, Get, Got, KvError, Locking};
+use crate::api::{Columns, Get, Got, KvError, Locking, Validation};
 use crate::coordinator::Txn;
 
 /// The commit of a larger statement validates its keys.
 const KEYS_MAX: usize = 64;
 
 impl Txn {
-    /// See `Txn::lock_absent`.
+    /// See `Reader::lock_absent`.
     pub(in crate::coordinator) async fn lock_and_read(&mut self, keys: &[Key], lock: Locking) -> Result<Vec<Got>, KvError> {
-        let is_small = keys.len() <= KEYS_MAX && self.bulk.is_none() && !self.guesses && self.forced_lock().is_none();
+        let is_small = keys.len() <= KEYS_MAX && self.bulk.is_none() && !self.is_optimistic_read() && self.forced_lock().is_none();
         let applies = is_small && !self.is_strict() && self.gateway.router.all_know(Version::LARGE_CLUSTERS);
         let is_new = |key: &Key| self.reads.point(key).is_none() && !self.buffer.writes(key) && self.private_span(key).is_none();
         let new: Vec<Key> = keys.iter().filter(|key| is_new(key) && !self.new_storage.is_ingested(key)).cloned().collect();
         let far: Vec<Key> = new.iter().filter(|key| applies && self.is_in_other_region(key)).cloned().collect();
         let get = |key: &Key, lock| Get { key: key.clone(), columns: Columns::Existence, lock };
         let gets = keys.iter().map(|key| get(key, Some(lock))).chain(far.iter().map(|key| get(key, None))).collect();
-        let (at, insists) = (self.read_ts, std::mem::take(&mut self.insists));
+        // The locks are the proof, so the commit need not validate the plain reads.
+        let (at, validation) = (self.read_ts, std::mem::replace(&mut self.read.validation, Validation::ByIsolation));
         let got = self.get(gets).await;
-        self.insists = insists;
+        self.read.validation = validation;
         let mut got = got?;
         got.truncate(keys.len());
         let position = self.buffer.position();

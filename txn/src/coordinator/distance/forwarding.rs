@@ -1,4 +1,4 @@
-//! Transactions that run at another node than their client's: which node that should be (`Txn::probe_leaseholder`), and whose they are (`Txn::run_for`).
+//! Transactions that run at another node than their client's: which node that should be (`Routing::probe_leaseholder`), and whose they are (`Declarations::origin`).
 
 use meridian_replication::api::NodeId;
 use meridian_storage::Key;

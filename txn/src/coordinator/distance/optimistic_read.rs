@@ -8,12 +8,12 @@
 //! ```
 //! **Why it is safe.** Such a read counts as valid at no time at all. So the commit writes the row only over that very version (C4), and validates
 //! everything else that was read (C3). If there is nothing to write, it validates at the snapshot. Until then no result may be shown and no error
-//! believed ([`Txn::has_guessed`]): the transaction begins again and asks.
+//! believed ([`Status::has_optimistic_reads`]): the transaction begins again and asks.
 //!
 //! A wrong guess costs a trip. So nothing is guessed where rows change often, unless this gateway made the last change (`own_writes`). A transaction that finds its row locked begins again and waits for the lock
 //! in the ordinary way, with a timeout, and can be cancelled.
 //!
-//! [`Txn::has_guessed`]: crate::api::Txn::has_guessed
+//! [`Status::has_optimistic_reads`]: crate::api::Status::has_optimistic_reads
 
 use std::time::Duration;
 
@@ -76,15 +76,14 @@ impl Txn {
         // Rows that it has laid early may not have come here yet.
         let lays = self.bulk.is_some() || self.wrote_bulk;
         // At READ COMMITTED plain reads must agree with each other at the snapshot, and only a lock reads the newest version.
-        let is_validated = self.records_reads() || !self.is_strict() && lock.is_some() && !self.unbroken_locks;
+        let is_validated = self.records_reads() || !self.is_strict() && lock.is_some() && !self.read.unbroken_locks;
         // A replica that has closed the snapshot answers a plain read for certain.
         let saves_trip = lock.is_some() || !self.gateway.router.is_closed_here(key, self.read_ts);
         writes && saves_trip && !lays && is_validated && self.reads.point(key).is_none() && !self.buffer.writes(key)
     }
 
-    /// Whether another region leads `key`, as far as this gateway knows, and no replica here can answer for it. `local_reads` makes no
-    /// difference: locks and writes still go to the leaseholder, and must save the same trips as without it.
-    pub fn is_in_other_region(&self, key: &Key) -> bool {
+    /// See `Topology::is_in_other_region`.
+    pub(in crate::coordinator) fn is_in_other_region(&self, key: &Key) -> bool {
         let router = &self.gateway.router;
         let is_answered_here = || (self.options.as_of.is_some() || router.is_global(key)) && router.is_closed_here(key, self.read_ts);
         router.distance_of(key).regions > 0 && !is_answered_here()
@@ -110,7 +109,7 @@ impl Txn {
 
     /// Keeps what a one-phase commit has written in another region, if the transaction could guess. One that had to begin again has met others.
     pub(in crate::coordinator) fn keep_for_guesses(&self, writes: &[Write], at: Timestamp) {
-        if !self.guesses || self.stats.trips.regions == 0 || writes.len() > ROWS_MAX {
+        if !self.is_single_statement || self.stats.trips.regions == 0 || writes.len() > ROWS_MAX {
             return;
         }
         for write in writes.iter().filter(|write| self.is_in_other_region(&write.key)) {

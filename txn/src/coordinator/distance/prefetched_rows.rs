@@ -1,4 +1,4 @@
-//! Rows that another region has sent along with their index entries (`Txn::prefetch_rows`).
+//! Rows that another region has sent along with their index entries (`ReadOptions::row_mapping`).
 //!
 //! Their leaseholders have read them at the transaction's snapshot (C2). A row enters the read set only when the statement asks for it.
 
@@ -14,21 +14,15 @@ const BYTES_MAX: usize = 8 << 20;
 
 #[derive(Debug, Default)]
 pub(in crate::coordinator) struct PrefetchedRows {
-    /// From entries to the keys of their rows, while entries are being read.
-    pub mapping: Option<Bytes>,
     at: Timestamp,
     rows: FxHashMap<Key, PointReply>,
     bytes: usize,
 }
 
 impl PrefetchedRows {
-    pub fn new(mapping: Bytes) -> Self {
-        PrefetchedRows { mapping: Some(mapping), ..PrefetchedRows::default() }
-    }
-
     pub fn add(&mut self, at: Timestamp, rows: Vec<(Key, PointReply)>) {
-        if std::mem::replace(&mut self.at, at) != at {
-            self.rows.clear();
+        if self.at != at || self.bytes > BYTES_MAX / 2 {
+            *self = PrefetchedRows { at, ..PrefetchedRows::default() };
         }
         for (key, reply) in rows {
             self.bytes += key.len() + reply.value.as_ref().map_or(0, Bytes::len);

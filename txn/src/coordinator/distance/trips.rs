@@ -51,7 +51,8 @@ impl ParallelTrips {
 impl Txn {
     /// For reads that are about to be sent.
     pub(in crate::coordinator) fn parallel_reads(&self) -> ParallelTrips {
-        let mapping = self.prefetched.as_ref().and_then(|prefetched| prefetched.mapping.clone());
+        let can_prefetch = |_: &Bytes| self.bulk.is_none() && self.gateway.router.all_know(meridian_storage::Version::LARGE_CLUSTERS);
+        let mapping = self.read.row_mapping.clone().filter(can_prefetch);
         ParallelTrips { mapping, sent: Some(Instant::now()), ..ParallelTrips::default() }
     }
 
@@ -61,8 +62,8 @@ impl Txn {
             self.far_delay = Some(sent.elapsed().min(self.far_delay.unwrap_or(std::time::Duration::MAX)));
         }
         let at = self.header().read_ts;
-        if let Some(prefetched) = self.prefetched.as_mut().filter(|_| parallel.mapping.is_some()) {
-            prefetched.add(at, std::mem::take(&mut parallel.rows.lock()));
+        if parallel.mapping.is_some() {
+            self.prefetched.get_or_insert_default().add(at, std::mem::take(&mut parallel.rows.lock()));
         }
         let here = parallel.here.load(Ordering::Relaxed);
         self.stats.remote_batches -= here;
@@ -82,8 +83,8 @@ impl Txn {
         self.background = true;
     }
 
-    /// On behalf of the transaction something outside of it was waited for, such as numbers of a counter.
-    pub fn also_waited(&mut self, trips: Trips) {
+    /// See `Routing::count_trips`.
+    pub(in crate::coordinator) fn also_waited(&mut self, trips: Trips) {
         if trips == Trips::default() || self.background {
             return;
         }

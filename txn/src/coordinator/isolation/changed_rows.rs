@@ -40,7 +40,7 @@ pub(in crate::coordinator) fn replacement_marker(key: &[u8]) -> Key {
 }
 
 impl Txn {
-    /// See `Txn::row_fate`. Sends nothing unless the key has changed after `since`.
+    /// See `RowIdentity::row_fate`. Sends nothing unless the key has changed after `since`.
     pub(in crate::coordinator) async fn fate_since(&mut self, key: &Key, since: Timestamp) -> Result<RowFate, KvError> {
         let newest = self.reads.point(key).and_then(|point| point.version).map(|(written, _)| written);
         if newest.is_some_and(|written| written <= since) {
@@ -82,7 +82,7 @@ impl Txn {
         (written > self.read_ts).then_some(written)
     }
 
-    /// See `Txn::check_not_moved`.
+    /// See `RowIdentity::check_not_moved`.
     pub(in crate::coordinator) async fn check_locked_not_moved(&mut self, keys: &[Key]) -> Result<(), KvError> {
         let changed: Vec<Key> = keys.iter().filter(|key| self.changed_at(key).is_some()).cloned().collect();
         let newest = changed.iter().filter_map(|key| self.changed_at(key)).max();

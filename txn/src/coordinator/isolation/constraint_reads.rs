@@ -1,4 +1,4 @@
-//! Reads that the commit validates at every isolation level, because a constraint or a schema change depends on them (`Txn::insist`).
+//! Reads that the commit validates at every isolation level, because a constraint or a schema change depends on them (`Validation::Always`).
 //!
 //! **(R5) Such a read is valid at the commit timestamp, whether it was made by key or by span.** It outlives its statement, but not a rollback to a
 //! savepoint before it: the writes that depended on it are gone then.

@@ -159,8 +159,9 @@ impl Txn {
             self.previous_holders = self.previous_holders.max(hint);
         }
         self.has_lock_closed_ahead |= has_lead && strength == LockStrength::Update;
-        // A child insists if it knows that every remover of this parent validates its search for children (R5). That spares the trip of the check.
-        let check = if check == LockCheck::Reference && self.insists && router.is_global(key) { LockCheck::None } else { check };
+        // A child asks for `Validation::Always` if it knows that every remover of this parent validates its search for children (R5). That spares the trip of the check.
+        let check =
+            if check == LockCheck::Reference && self.is_constraint_read() && router.is_global(key) { LockCheck::None } else { check };
         // A hint with a lead may lie beyond the next epoch.
         let granted = if has_lead { self.lock_requested } else { hint };
         RowLock { strength, granted, check, statement: self.statement, earlier: None }
@@ -173,7 +174,7 @@ impl Txn {
 
     /// What the commit checks of a lock that is asked for now. `explicit`: by the caller, and not by C9.
     pub(in crate::coordinator) fn check_for(&self, explicit: bool) -> LockCheck {
-        match (explicit, self.unbroken_locks) {
+        match (explicit, self.read.unbroken_locks) {
             (false, _) => LockCheck::None,
             (true, false) => LockCheck::UnlessWritten,
             (true, true) => LockCheck::Always,
@@ -205,7 +206,7 @@ impl Txn {
         self.lock_log.retain(|(_, logged)| !matches!(logged, Logged::Key { key, .. } if is_replaced(key)));
     }
 
-    /// See `Txn::unlock_since`.
+    /// See `RowLocks::unlock_since`.
     pub(in crate::coordinator) async fn undo_locks(&mut self, savepoint: Savepoint) {
         // A spill that is under way needs the locks of its rows. Its failure ends the transaction, whose next call reports it.
         let must_wait = !self.lock_log.is_empty() && self.spilled().is_some_and(|spilled| spilled.is_spilling);
@@ -239,14 +240,14 @@ impl Txn {
         self.send_unlocks(&keys.into_iter().rev().collect::<Vec<_>>()).await;
     }
 
-    /// See `Txn::unlock`.
+    /// See `RowLocks::unlock`.
     pub(in crate::coordinator) async fn unlock_keys(&mut self, keys: &[Key]) {
         let strict = self.is_strict();
         keys.iter().for_each(|key| self.reads.restore_lock(key, None, strict));
         self.send_unlocks(keys).await;
     }
 
-    /// See `Txn::weaken_locks`.
+    /// See `RowLocks::weaken`.
     pub(in crate::coordinator) async fn weaken_row_locks(&mut self, locks: &[(Key, Option<LockStrength>)]) {
         let strict = self.is_strict();
         for (key, strength) in locks {
@@ -256,7 +257,7 @@ impl Txn {
         self.send_unlocks(&locks.iter().map(|(key, _)| key.clone()).collect::<Vec<_>>()).await;
     }
 
-    /// See `Txn::preview_keys`. It reads one range, as the store has it.
+    /// See `RowLocks::preview_keys`. It reads one range, as the store has it.
     pub(in crate::coordinator) async fn preview_locking_scan(&mut self, scan: &Scan) -> Result<Vec<Key>, KvError> {
         if scan.span.is_empty() {
             return Ok(Vec::new());
@@ -306,7 +307,7 @@ impl Txn {
         }
     }
 
-    /// See `Txn::locked_by_others`.
+    /// See `RowLocks::locked_by_others`.
     pub(in crate::coordinator) async fn list_locks(&mut self, span: Span) -> Result<Option<Vec<Key>>, KvError> {
         let mut all = Some(Vec::new());
         for response in self.ask_span(span, |span| Request::LockedKeys { span }).await? {
@@ -322,7 +323,7 @@ impl Txn {
         }
     }
 
-    /// See `Txn::changing_rows`.
+    /// See `RowLocks::changing_rows`.
     pub(in crate::coordinator) async fn find_changing_rows(&mut self, rows: &[Key], since: ChangedSince) -> Result<Vec<Key>, KvError> {
         let (router, header) = (self.gateway.router.clone(), self.header());
         if !router.all_know(Version::WRITER_LOCKS) {

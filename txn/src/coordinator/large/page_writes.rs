@@ -36,9 +36,10 @@ fn no_page() -> KvError {
 }
 
 impl Txn {
-    /// Whether the rows of `span` can be changed with [`Txn::write_page`]: the transaction has not written there.
+    /// Whether the rows of `span` can be changed with [`BulkWrites::write_page`]: the transaction has not written there.
     pub(in crate::coordinator) fn can_write_pages(&self, span: &Span) -> bool {
-        let has_special_reads = self.insists || self.guessed > 0 || self.present.is_some() || self.new_storage.is_ingested(&span.start);
+        let has_special_reads =
+            self.is_constraint_read() || self.guessed > 0 || self.read.at.is_some() || self.new_storage.is_ingested(&span.start);
         self.gateway.router.all_know(Version::LARGE_CLUSTERS) && !has_special_reads && self.is_plain(span) && !self.has_written_in(span)
     }
 

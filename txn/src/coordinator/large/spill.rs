@@ -193,7 +193,7 @@ impl Txn {
         self.spill_bytes() / BYTES_A_LOCK
     }
 
-    /// See `Txn::is_spill_due`.
+    /// See `Status::is_spill_due`.
     pub(in crate::coordinator) fn should_spill(&self) -> bool {
         (self.has_many_writes() || self.has_many_locks()) && self.gateway.router.all_know(Version::SPILLED_WRITES)
     }
@@ -254,7 +254,7 @@ impl Txn {
         Ok(())
     }
 
-    /// See `Txn::write_sorted`.
+    /// See `BulkWrites::write_sorted`.
     pub(in crate::coordinator) async fn spill_sorted(&mut self, entries: Vec<(Key, Option<Bytes>)>) -> Result<(), KvError> {
         self.finish_spills().await?;
         let (seq, mut drained) = (self.buffer.next_seq(), Vec::with_capacity(entries.len()));

@@ -69,7 +69,7 @@ impl Txn {
         Ok(gets.iter().zip(own).map(answer).collect())
     }
 
-    /// See `Txn::spilled_write`.
+    /// See `BulkWrites::spilled_write`.
     pub(in crate::coordinator) async fn last_spilled_write(&mut self, key: &Key) -> Result<Option<Option<Bytes>>, KvError> {
         let keys = Vec::from_iter(self.may_get_spilled(key, true).then(|| key.clone()));
         let spilled = self.get_spilled(keys, true).await?.remove(key).map(|row| row.value);
@@ -77,7 +77,7 @@ impl Txn {
         Ok(self.version_at(key.clone(), header.read_ts).await?.value.map(Some))
     }
 
-    /// See `Txn::written_by_statement`.
+    /// See `BulkWrites::written_by_statement`.
     pub(in crate::coordinator) async fn find_written_by_statement(&mut self, mut keys: Vec<Key>) -> Result<Vec<Key>, KvError> {
         let asked = keys.iter().filter(|key| !self.buffer.writes(key) && self.may_get_spilled(key, true)).cloned().collect();
         let spilled = self.get_spilled(asked, true).await?;

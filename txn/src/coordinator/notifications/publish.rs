@@ -62,7 +62,7 @@ pub(crate) async fn publish(
     let floors = try_join_all(subscribed.into_iter().map(|(to, channels)| announce(gateway, id, to, channels, notifications))).await?;
     if let Some(floor) = floors.into_iter().max() {
         // N3: above every commit that was acknowledged before, and every commit that the transaction has seen.
-        announced.floor = floor.max(gateway.clock.now().latest).max(txn.newest_seen());
+        announced.floor = floor.max(gateway.clock.now().latest).max(txn.status().newest_seen());
     }
     announced.bind(txn).await?;
     (announced.outcome, announced.barriers.in_doubt) = (Outcome::Unknown, true);

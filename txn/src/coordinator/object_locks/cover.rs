@@ -46,7 +46,7 @@ impl LockStack {
         outcome.map_err(|error| if matches!(&error, KvError::Retry { key, .. } if *key == row) { lease_lost() } else { error })
     }
 
-    /// What a commit under these locks must meet. Fails if they were taken in an earlier epoch.
+    /// See `Declarations::object_locks`.
     pub(in crate::coordinator) fn cover(&mut self) -> Result<LockCover, KvError> {
         let gateway = self.gateway.clone();
         let now = gateway.clock.now().latest;
@@ -88,7 +88,7 @@ impl LockStack {
 
 impl Txn {
     /// Binds the commit to the transaction's object locks; [`ObjectLocks::commit`] calls it.
-    pub fn cover(&mut self, cover: LockCover) -> Result<(), KvError> {
+    pub(in crate::coordinator) fn cover(&mut self, cover: LockCover) -> Result<(), KvError> {
         if self.lease_epoch.is_some_and(|epoch| epoch != cover.epoch) {
             return Err(lease_lost());
         }

@@ -186,7 +186,7 @@ async fn register(gateway: &Arc<Gateway>, watched: &Key) -> Result<(), KvError> 
 /// Reads the watched key and the rows of all members.
 async fn read_members(gateway: &Arc<Gateway>, watched: &Key) -> Result<Read, KvError> {
     let mut txn = background(gateway, TxnOptions { read_only: true, ..TxnOptions::default() });
-    txn.only_reads();
+    txn.declare().read_only();
     let mut span = Span::prefix(watched.clone());
     if gateway.object_locks.state.read().table.is_announced() {
         // The value is about to change, and reading it would push that commit.

@@ -11,17 +11,7 @@ use meridian_clock::Timestamp;
 use crate::coordinator::{Txn, snapshot};
 
 impl Txn {
-    /// [`Txn::begin_statement`], but READ COMMITTED reads at `lagged`.
-    pub fn begin_lagged_statement(&mut self, lagged: Timestamp) {
-        self.start_statement(|txn| txn.lagged_snapshot(lagged));
-    }
-
-    /// [`Txn::look_now`], but the transaction reads at `lagged`.
-    pub fn look_at_lagged(&mut self, lagged: Timestamp) {
-        self.replace_snapshot(|txn| txn.lagged_snapshot(lagged));
-    }
-
-    fn lagged_snapshot(&mut self, lagged: Timestamp) -> Timestamp {
+    pub(in crate::coordinator) fn lagged_snapshot(&mut self, lagged: Timestamp) -> Timestamp {
         self.commit_floor = self.commit_floor.max(snapshot(&self.gateway.clock));
         self.above_locks_and_reads(lagged).max(self.newest_snapshot)
     }

@@ -71,9 +71,9 @@ impl Txn {
         Ok(parts.into_iter().zip(nodes).collect())
     }
 
-    /// What [`Kv::begin_leaf`](crate::coordinator::Kv::begin_leaf) needs to scan `spans` for the present statement. `None`: only this transaction can scan them.
-    pub fn leaf_state(&mut self, spans: &[Span]) -> Option<Bytes> {
-        let has_special_reads = self.insists || self.present.is_some() || self.probe == Probe::On;
+    /// See `Reader::leaf_state`.
+    pub(in crate::coordinator) fn leaf_state(&mut self, spans: &[Span]) -> Option<Bytes> {
+        let has_special_reads = self.is_constraint_read() || self.read.at.is_some() || self.probe == Probe::On;
         let are_plain = spans.iter().all(|span| self.is_plain(span)) || Control::LeafOwnWrites.is_off();
         let has_ingested = spans.iter().any(|span| self.new_storage.is_ingested(&span.start));
         if has_special_reads || !are_plain || has_ingested || self.check_open().is_err() {
@@ -96,14 +96,14 @@ impl Txn {
         self.settle(outcome)
     }
 
-    /// What a leaf has read, for [`Txn::add_leaf_reads`].
-    pub fn leaf_reads(&self) -> Result<Bytes, KvError> {
+    /// See `Status::leaf_reads`.
+    pub(in crate::coordinator) fn leaf_reads(&self) -> Result<Bytes, KvError> {
         let reads = LeafReads { spans: self.reads.span_reads().to_vec(), newest: self.seen };
         postcard::to_stdvec(&reads).map(Bytes::from).map_err(malformed)
     }
 
-    /// Makes the reads of a leaf those of this transaction. Call it before any row of the leaf is used, and before the next read.
-    pub fn add_leaf_reads(&mut self, reads: &[u8]) -> Result<(), KvError> {
+    /// See `Routing::add_leaf_reads`.
+    pub(in crate::coordinator) fn add_leaf_reads(&mut self, reads: &[u8]) -> Result<(), KvError> {
         let LeafReads { spans, newest } = postcard::from_bytes(reads).map_err(malformed)?;
         self.seen = self.seen.max(newest);
         self.long_reads |= !spans.is_empty();

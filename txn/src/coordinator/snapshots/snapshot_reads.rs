@@ -7,7 +7,7 @@ use meridian_storage::key::INDEX_PREFIX_BYTES;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
 
-use crate::api::{Columns, Isolation, KvError, Scan};
+use crate::api::{Columns, Isolation, KvError, Scan, Validation};
 use crate::coordinator::Txn;
 use crate::digest::UNTOUCHED;
 use crate::request::{Reads, SpanRead};
@@ -54,7 +54,7 @@ impl Txn {
     /// Whether reads go into [`SnapshotReads`].
     pub(in crate::coordinator) fn notes_snapshot_reads(&self) -> bool {
         let one_snapshot = self.options.isolation == Isolation::RepeatableRead || (self.is_strict() && self.options.read_only);
-        one_snapshot && !self.only_reads && !self.glances && self.options.as_of.is_none()
+        one_snapshot && !self.only_reads && self.read.validation != Validation::Never && self.options.as_of.is_none()
     }
 
     pub(in crate::coordinator) fn note_scans(&mut self, scans: &[Scan]) {

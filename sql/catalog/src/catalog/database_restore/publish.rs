@@ -107,7 +107,7 @@ impl CatalogStore {
         }
         restore.descriptors.iter().for_each(|descriptor| changes.put(descriptor.clone()));
         let at = txn.read_timestamp();
-        txn.rely_on(&changes.take_relied(), catalog.stored.whole(), at);
+        txn.declare().known_values(&changes.take_relied(), catalog.stored.whole(), at);
         changes.flush(txn).await?;
         restore.other_rows.iter().try_for_each(|(key, value)| txn.put(key.clone(), value.clone(), Expect::AsRead))?;
         restore.storage_ids().into_iter().try_for_each(|id| txn.delete(restore.job_home.unwrap_or(self.home).note(id)))?;

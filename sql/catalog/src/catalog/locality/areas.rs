@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use meridian_storage::Key;
 use meridian_txn::Txn;
-use meridian_txn::api::Expect;
 use meridian_txn::api::span_config::span_config_key;
+use meridian_txn::api::{Expect, ReadOptions};
 
 use super::{Wishes, of_area};
 use crate::catalog::colocation::area;
@@ -19,15 +19,14 @@ use crate::error::Result;
 async fn stored(database: Oid, txn: &mut Txn) -> Result<BTreeMap<Key, Bytes>> {
     let mut rows = BTreeMap::new();
     // A transaction that changes them relies on the database's descriptor. Preparing a range writes them too, and is no conflict.
-    txn.glance(true);
+    let mut reader = txn.reader(ReadOptions::UNVALIDATED);
     let prefix = span_config_key(&area(database));
-    let read = each_row(txn, &prefix, |key, value| {
+    each_row(&mut reader, &prefix, |key, value| {
         rows.insert(key.clone(), value.clone());
         Ok(())
-    });
-    let outcome = read.await;
-    txn.glance(false);
-    outcome.map(|()| rows)
+    })
+    .await?;
+    Ok(rows)
 }
 
 /// The wishes for a database's buckets that are not stored yet.

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use meridian_clock::Timestamp;
 use meridian_clock::controls::Control;
 use meridian_storage::Key;
-use meridian_txn::Txn;
+use meridian_txn::KvRead;
 use meridian_txn::api::{Expect, LockStrength, LockWait, Locking};
 use serde::{Deserialize, Serialize};
 
@@ -45,7 +45,7 @@ impl Lags {
         row.map_or_else(|| Ok(Lags::default()), |bytes| decode("lags of regions", bytes))
     }
 
-    pub(in crate::catalog) async fn read(txn: &mut Txn) -> Result<Lags> {
+    pub(in crate::catalog) async fn read(txn: &mut dyn KvRead) -> Result<Lags> {
         Lags::decode(read(txn, LAGS_KEY.clone()).await?.as_ref())
     }
 }

@@ -14,8 +14,8 @@ use meridian_storage::key::BUCKET_PREFIX;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
 use meridian_txn::api::span_config::{Constraint, Demanded, Share, SpanConfig, span_config_key};
-use meridian_txn::api::{Columns, Expect, Scan};
-use meridian_txn::{Kv, Txn};
+use meridian_txn::api::{Columns, Expect, ReadOptions, Scan};
+use meridian_txn::{Kv, KvRead as _, Txn};
 
 use super::regional_sequence::{Counters, counters_prefix};
 use super::wishes::{of_sequences, of_table_with};
@@ -181,10 +181,8 @@ fn is_colocated(relation: &RelationDescriptor) -> bool {
 /// The transaction does not depend on the answer, since it may load files into the span before it commits.
 async fn is_empty(span: Span, txn: &mut Txn) -> Result<bool> {
     let (direction, columns) = (Direction::Forward, Columns::Existence);
-    txn.glance(true);
-    let page = txn.scan(Scan { span, direction, columns, limit_rows: 1, limit_bytes: 0, program: None, lock: None }).await;
-    txn.glance(false);
-    Ok(page?.rows.is_empty())
+    let scan = Scan { span, direction, columns, limit_rows: 1, limit_bytes: 0, program: None, lock: None };
+    Ok(txn.reader(ReadOptions::UNVALIDATED).scan(scan).await?.rows.is_empty())
 }
 
 /// The prefix of rows that are left behind with what was wished for them: those of a table, and those of an index unless its wishes say where those of the next begin.

@@ -31,7 +31,7 @@ pub const MORE: u8 = 0x14;
 pub const POSITION_BYTES: usize = size_of::<u64>() + size_of::<u32>();
 
 const ROW_EVENT: u8 = 0xFB;
-/// The last byte of the marker of `Txn::mark_if_replaced`, which every database gets.
+/// The last byte of the marker of `RowIdentity::mark_if_replaced`, which every database gets.
 const REPLACED: u8 = 0xFE;
 const PIECE_BYTES: usize = 1024;
 
@@ -43,7 +43,7 @@ pub fn are_needed(catalog: &CatalogSnapshot, database: Oid) -> bool {
     catalog.databases.get(&database).is_some_and(|database| database.replication != super::Definitions::default())
 }
 
-/// The marker that `Txn::mark_if_replaced` writes.
+/// The marker that `RowIdentity::mark_if_replaced` writes.
 pub fn of_replacement(key: &[u8]) -> Key {
     [key, &[REPLACED]].concat().into()
 }

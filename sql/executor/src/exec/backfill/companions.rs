@@ -10,7 +10,7 @@ use bytes::Bytes;
 use meridian_clock::thresholds::BACKFILL_ROWS;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
-use meridian_txn::api::{Columns, Expect, Get, Got, LockStrength, LockWait, Locking, Scan};
+use meridian_txn::api::{Columns, Expect, Get, Got, LockStrength, LockWait, Locking, Scan, Validation};
 use rustc_hash::FxHashSet;
 
 use super::{Filling, lock_keys};
@@ -50,10 +50,11 @@ pub async fn build_companions(
 ) -> Result<Option<Span>> {
     let filling = Filling::new(table, index)?;
     let (direction, columns, limit_rows) = (Direction::Forward, Columns::All, BACKFILL_ROWS.get());
-    cx.txn.glance(true);
-    let page = cx.scan(Scan { span: span.clone(), direction, columns, limit_rows, limit_bytes: 0, program: None, lock: None }).await;
-    cx.txn.glance(false);
-    let (page, mut entries) = (page?, Vec::new());
+    let page = cx
+        .validating(Validation::Never)
+        .scan(Scan { span: span.clone(), direction, columns, limit_rows, limit_bytes: 0, program: None, lock: None })
+        .await?;
+    let mut entries = Vec::new();
     for entry in &page.rows {
         entries.push(Stored { row: filling.row_of(entry)?, key: entry.0.clone(), value: entry.1.clone() });
     }

@@ -24,7 +24,7 @@ pub async fn fill_inside(table: &Arc<RelationDescriptor>, index: u32, checks: &R
     let filling = Filling::new(table, index)?;
     let mut entries = IndexEntries::read(&filling, checks, Key::new(), &mut |_| {}, cx).await?;
     let target = target_of(&filling);
-    let outcome = match cx.txn.load_method(&target, LoadSize::Large) {
+    let outcome = match cx.txn.status().load_method(&target, LoadSize::Large) {
         LoadMethod::Files => ingest(&mut entries, &target, cx).await,
         _ => write(&target, &mut entries, cx).await,
     };
@@ -49,14 +49,14 @@ fn target_of(filling: &Filling<'_>) -> LoadTarget {
 
 async fn ingest(entries: &mut IndexEntries<'_>, target: &LoadTarget, cx: &mut ExecContext<'_>) -> Result<()> {
     let prefix = &target.prefix;
-    cx.cancel.run(cx.txn.begin_ingest(target)).await?.map_err(kv_error)?;
+    cx.cancel.run(cx.txn.bulk_writes().begin_ingest(target)).await?.map_err(kv_error)?;
     loop {
         cx.cancel.go_on().await?;
         let batch = entries.portion(INGEST_FILE_BYTES.get(), cx).await?;
         if batch.is_empty() {
-            return cx.cancel.run(cx.txn.finish_ingest(prefix)).await?.map_err(kv_error);
+            return cx.cancel.run(cx.txn.bulk_writes().finish_ingest(prefix)).await?.map_err(kv_error);
         }
-        cx.cancel.run(cx.txn.ingest(prefix, batch)).await?.map_err(kv_error)?;
+        cx.cancel.run(cx.txn.bulk_writes().ingest(prefix, batch)).await?.map_err(kv_error)?;
     }
 }
 
@@ -64,11 +64,11 @@ async fn write(target: &LoadTarget, entries: &mut IndexEntries<'_>, cx: &mut Exe
     let mut portion = entries.portion(INTENT_BATCH_BYTES, cx).await?;
     let mut next = entries.portion(INTENT_BATCH_BYTES, cx).await?;
     // Few entries are written with the rest of the transaction.
-    let lays = !next.is_empty() && cx.txn.load_method(target, LoadSize::Small) == LoadMethod::Intents;
+    let lays = !next.is_empty() && cx.txn.status().load_method(target, LoadSize::Small) == LoadMethod::Intents;
     while !portion.is_empty() {
         cx.cancel.go_on().await?;
         if lays {
-            cx.cancel.run(cx.txn.lay(portion)).await?.map_err(kv_error)?;
+            cx.cancel.run(cx.txn.bulk_writes().write_intents(portion)).await?.map_err(kv_error)?;
         } else {
             cx.spill_writes().await?;
             for (key, value) in portion {
@@ -78,7 +78,7 @@ async fn write(target: &LoadTarget, entries: &mut IndexEntries<'_>, cx: &mut Exe
         portion = std::mem::replace(&mut next, entries.portion(INTENT_BATCH_BYTES, cx).await?);
     }
     if lays {
-        cx.cancel.run(cx.txn.settle_laid()).await?.map_err(kv_error)?;
+        cx.cancel.run(cx.txn.bulk_writes().flush_intents()).await?.map_err(kv_error)?;
     }
     Ok(())
 }

@@ -26,7 +26,7 @@ impl ChangedKeys {
         rows: impl Iterator<Item = &'r [Datum]>,
         cx: &mut ExecContext<'_>,
     ) -> Result<()> {
-        self.has_spilled = self.has_spilled || self.keys.iter().next().is_some_and(|key| cx.txn.may_have_spilled(key));
+        self.has_spilled = self.has_spilled || self.keys.iter().next().is_some_and(|key| cx.txn.status().may_have_spilled(key));
         if self.has_spilled {
             let keys = rows.map(|row| writer.primary_key(&row[..writer.reader.width])).collect::<Result<_>>()?;
             self.keys = cx.written_by_statement(keys).await?.into_iter().collect();

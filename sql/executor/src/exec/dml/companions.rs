@@ -102,7 +102,7 @@ impl TableWriter {
         }
         for row in rows {
             let key = self.primary_key(row)?;
-            if cx.txn.lock_strength(&key) >= Some(LockStrength::NoKeyUpdate) {
+            if cx.txn.status().lock_strength(&key) >= Some(LockStrength::NoKeyUpdate) {
                 keys.extend(self.companion_keys(&key)?);
             }
         }

@@ -106,7 +106,7 @@ impl<'a> Upsert<'a> {
             let must_place = !is_placed && in_snapshot.is_none();
             let mut found = propose_where_found(table, arbiters, checks, rows, search, in_snapshot.take().unwrap_or_default(), cx).await?;
             if self.conflict.update.is_none() {
-                cx.txn.unlock(&std::mem::take(&mut found.locks)).await;
+                cx.txn.row_locks().unlock(&std::mem::take(&mut found.locks)).await;
             }
             if must_place {
                 self.place_new_rows(rows, &found, cx).await?;
@@ -114,12 +114,12 @@ impl<'a> Upsert<'a> {
             propose_duplicates_together(table, arbiters, checks, rows, &mut found, cx)?;
             let locked = self.lock_keys(rows, &mut found.locks, cx).await?;
             // Unless the statement has removed it itself, such a row may be in another region now.
-            let has_left = |entry: &Bytes| locked.keys.known.get(entry) == Some(&None) && cx.txn.own_write(entry).is_none();
+            let has_left = |entry: &Bytes| locked.keys.known.get(entry) == Some(&None) && cx.txn.status().own_write(entry).is_none();
             if !found.entries.iter().any(has_left) {
                 return Ok(locked);
             }
-            found.locks.retain(|key| cx.txn.lock_strength(key).is_some());
-            cx.txn.unlock(&found.locks).await;
+            found.locks.retain(|key| cx.txn.status().lock_strength(key).is_some());
+            cx.txn.row_locks().unlock(&found.locks).await;
             found.undo(table, rows)?;
             search = Search::Again;
             cx.cancel.go_on().await?;
@@ -168,7 +168,7 @@ impl<'a> Upsert<'a> {
         let untouched: Vec<Bytes> = keys.iter().filter(|key| skips_in_block && is_untouched(key, cx)).cloned().collect();
         let locks = KeyLocks { writer, strength, arbiters };
         let needs_all = |entry: &Entry| !writer.is_checked(entry) || self.is_arbiter(entry);
-        let stored = if entries.iter().flatten().all(needs_all) || keys.iter().any(|key| cx.txn.would_guess(key)) {
+        let stored = if entries.iter().flatten().all(needs_all) || keys.iter().any(|key| cx.reads_optimistically(key)) {
             locks.take_or_release(keys, releasable, &mut known, cx).await?
         } else {
             Box::pin(self.lock_arbiters_first(&locks, keys, &entries, releasable, &mut known, cx)).await?
@@ -188,13 +188,13 @@ impl<'a> Upsert<'a> {
             return;
         }
         let needed: FxHashSet<&Bytes> = entries.iter().filter(|of_row| !is_skipped(of_row)).flatten().map(|entry| &entry.key).collect();
-        locks.retain(|key| !needed.contains(key) && cx.txn.lock_strength(key).is_some());
+        locks.retain(|key| !needed.contains(key) && cx.txn.status().lock_strength(key).is_some());
         for key in &locks {
             if known.get(key) == Some(&None) {
                 known.remove(key);
             }
         }
-        cx.txn.unlock(&locks).await;
+        cx.txn.row_locks().unlock(&locks).await;
     }
 
     /// A row that is not inserted needs only its keys in the arbiters. The statement neither waits for its other keys nor keeps them locked.
@@ -227,7 +227,7 @@ impl<'a> Upsert<'a> {
         // A statement that commits at once spares the round trip for keys that no row has.
         spare.retain(|key| !kept.contains(key) && (!cx.autocommit || matches!(known.get(key), Some(Some(_)))));
         spare.iter().for_each(|key| _ = known.remove(key));
-        cx.txn.unlock(&spare).await;
+        cx.txn.row_locks().unlock(&spare).await;
         Ok(stored)
     }
 

@@ -163,7 +163,7 @@ impl<'a> RowRules<'a> {
         for entry in before.iter().filter(|entry| kept.get(&entry.key).is_none()) {
             if let Some((old, new)) = old.zip(new).filter(|_| entry.layout == 0) {
                 writer.mark_key_change(&entry.key, old, new, cx)?;
-                cx.txn.mark_moved(&entry.key).map_err(kv_error)?;
+                cx.txn.row_identity().mark_moved(&entry.key).map_err(kv_error)?;
             }
             if !sink.known().is_some_and(|known| writer.is_of_another_row(entry, known)) {
                 sink.delete(writer, entry, cx)?;
@@ -185,7 +185,7 @@ impl<'a> RowRules<'a> {
                 continue;
             }
             if entry.layout == 0 && earlier.is_none() && !sink.has_only_new_keys() {
-                cx.txn.mark_if_replaced(&entry.key).map_err(kv_error)?;
+                cx.txn.row_identity().mark_if_replaced(&entry.key).map_err(kv_error)?;
                 if before.is_empty() {
                     self.writer.mark_insert(&entry.key, cx)?;
                 }

@@ -109,12 +109,12 @@ pub async fn lock_fetched_row(
 ) -> Result<RowFate> {
     let table = table_of(relation)?;
     let key = IndexLayout::new(table, &table.primary)?.key_of_values(values)?;
-    let was_locked = cx.txn.lock_strength(&key).is_some();
+    let was_locked = cx.txn.status().lock_strength(&key).is_some();
     let lock = Locking { strength: LockStrength::NoKeyUpdate, wait: cx.lock_wait(LockWait::Block(None)) };
     cx.get(vec![Get { key: key.clone(), columns: Columns::All, lock: Some(lock) }]).await?;
-    let fate = cx.cancel.run(cx.txn.row_fate(&key, snapshot)).await??;
+    let fate = cx.cancel.run(cx.txn.row_identity().row_fate(&key, snapshot)).await??;
     if fate != RowFate::Present && !was_locked {
-        cx.txn.unlock(&[key]).await;
+        cx.txn.row_locks().unlock(&[key]).await;
     }
     Ok(fate)
 }

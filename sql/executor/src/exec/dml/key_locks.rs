@@ -6,7 +6,7 @@
 //! It does the same if a key is taken by a row that another transaction is changing ([`key_owners`]).
 
 use bytes::Bytes;
-use meridian_txn::api::{ChangedSince, Columns, Get, Got, LockStrength, LockWait, Locking};
+use meridian_txn::api::{ChangedSince, Columns, Get, Got, LockStrength, LockWait, Locking, Validation};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::key_owners;
@@ -49,7 +49,7 @@ impl KeyLocks<'_> {
             && self.is_row(key)
         {
             let got = cx.get_one(&self.get(key, cx.lock_wait(LockWait::Block(None)))).await?;
-            if cx.txn.has_guessed() && got != Got::Value(None) {
+            if cx.txn.status().has_optimistic_reads() && got != Got::Value(None) {
                 Box::pin(key_owners::changing(vec![key.clone()], ChangedSince::Now, cx)).await?;
             }
             known.insert(key.clone(), if let Got::Value(value) = got { value } else { None });
@@ -94,8 +94,8 @@ impl KeyLocks<'_> {
             known.extend(keys.iter().map(|key| (key.clone(), None)));
             return Ok(());
         }
-        new_locks.retain(|key| cx.txn.lock_strength(key).is_some());
-        cx.txn.unlock(&new_locks).await;
+        new_locks.retain(|key| cx.txn.status().lock_strength(key).is_some());
+        cx.txn.row_locks().unlock(&new_locks).await;
         Ok(())
     }
 
@@ -108,19 +108,18 @@ impl KeyLocks<'_> {
         cx: &mut ExecContext<'_>,
     ) -> Result<Option<StoredRows>> {
         let block = cx.lock_wait(LockWait::Block(None));
-        let skips_rows = releasable.is_none() || keys.iter().any(|key| !self.is_row(key) && !cx.txn.would_guess(key));
+        let skips_rows = releasable.is_none() || keys.iter().any(|key| !self.is_row(key) && !cx.reads_optimistically(key));
         let row_wait = if skips_rows { LockWait::SkipLocked } else { block };
         let entry_wait = if releasable.is_none() { LockWait::SkipLocked } else { block };
-        let mut new_locks: Vec<Bytes> = keys.iter().filter(|key| skips_rows && cx.txn.lock_strength(key).is_none()).cloned().collect();
+        let mut new_locks: Vec<Bytes> =
+            keys.iter().filter(|key| skips_rows && cx.txn.status().lock_strength(key).is_none()).cloned().collect();
         new_locks.extend_from_slice(releasable.unwrap_or_default());
         let lock = Locking { strength: self.strength, wait: block };
         let global_parent = ParentWriter::of(&self.writer.relation, Some(lock)).filter(|_| !self.arbiters.is_empty());
         if let Some(parent) = global_parent {
             // Before any entry is locked: the writer of a child may need it.
-            cx.txn.glance(true);
-            let seen = cx.get(keys.iter().map(|key| Get { lock: None, ..self.get(key, block) }).collect()).await;
-            cx.txn.glance(false);
-            let seen = seen?;
+            let seen =
+                cx.validating(Validation::Never).get(keys.iter().map(|key| Get { lock: None, ..self.get(key, block) }).collect()).await?;
             let by_key = keys.iter().zip(&seen).filter(|(key, got)| self.is_row(key) && self.is_arbiter(0) && **got != Got::Value(None));
             let by_entry = self.owners(&keys, &seen)?.into_iter().map(|(_, row)| row);
             parent.exclude_children(&by_key.map(|(key, _)| key.clone()).chain(by_entry).collect::<Vec<_>>(), cx).await?;
@@ -129,7 +128,7 @@ impl KeyLocks<'_> {
         loop {
             let got = cx.get(keys.iter().map(|key| self.get(key, if self.is_row(key) { row_wait } else { entry_wait })).collect()).await?;
             let owners = self.owners(&keys, &got)?;
-            new_locks.extend(owners.iter().map(|(_, row)| row).filter(|row| cx.txn.lock_strength(row).is_none()).cloned());
+            new_locks.extend(owners.iter().map(|(_, row)| row).filter(|row| cx.txn.status().lock_strength(row).is_none()).cloned());
             let owner_rows = cx.get(owners.iter().map(|(_, row)| self.get(row, row_wait)).collect()).await?;
             let is_busy = got.iter().chain(&owner_rows).any(|got| *got == Got::Skipped);
             let changing = if is_busy { Vec::new() } else { self.changing_owners(&keys, &got, &awaited, cx).await? };
@@ -142,8 +141,8 @@ impl KeyLocks<'_> {
             }
             new_locks.sort_unstable();
             new_locks.dedup();
-            let held: Vec<Bytes> = new_locks.iter().filter(|key| cx.txn.lock_strength(key).is_some()).cloned().collect();
-            cx.txn.unlock(&held).await;
+            let held: Vec<Bytes> = new_locks.iter().filter(|key| cx.txn.status().lock_strength(key).is_some()).cloned().collect();
+            cx.txn.row_locks().unlock(&held).await;
             if releasable.is_none() {
                 return Ok(None);
             }
@@ -190,7 +189,7 @@ impl KeyLocks<'_> {
         awaited: &FxHashSet<Bytes>,
         cx: &mut ExecContext<'_>,
     ) -> Result<Vec<Bytes>> {
-        let entries = taken(keys, got).filter(|(key, _)| !self.is_in_arbiter(key) && cx.txn.own_write(key).is_none());
+        let entries = taken(keys, got).filter(|(key, _)| !self.is_in_arbiter(key) && cx.txn.status().own_write(key).is_none());
         let mut rows = entries.map(|(key, value)| key_owners::owner_of(self.writer, key, value)).collect::<Result<Vec<_>>>()?;
         rows.retain(|row| !awaited.contains(row));
         key_owners::changing(rows, ChangedSince::Now, cx).await

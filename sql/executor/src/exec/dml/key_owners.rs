@@ -23,16 +23,16 @@ pub(in crate::exec) fn owner_of(writer: &TableWriter, key: &Bytes, value: &[u8])
 
 /// Those of `rows` that the statement has to wait for, in key order.
 pub(in crate::exec) async fn changing(mut rows: Vec<Bytes>, since: ChangedSince, cx: &mut ExecContext<'_>) -> Result<Vec<Bytes>> {
-    rows.retain(|row| cx.txn.has_guessed() || cx.txn.lock_strength(row) < Some(LockStrength::Share));
+    rows.retain(|row| cx.txn.status().has_optimistic_reads() || cx.txn.status().lock_strength(row) < Some(LockStrength::Share));
     if rows.is_empty() || Control::KeyWriters.is_off() {
         return Ok(Vec::new());
     }
-    let mut changing = cx.cancel.run(cx.txn.changing_rows(&rows, since)).await??;
+    let mut changing = cx.cancel.run(cx.txn.row_locks().changing_rows(&rows, since)).await??;
     changing.sort_unstable();
     changing.dedup();
     match changing.first() {
         // The statement starts again, and then takes real locks.
-        Some(row) if cx.txn.has_guessed() => Err(RetryCause::ChangedBeforeLock.at(row.clone()).into()),
+        Some(row) if cx.txn.status().has_optimistic_reads() => Err(RetryCause::ChangedBeforeLock.at(row.clone()).into()),
         _ => Ok(changing),
     }
 }
@@ -48,9 +48,9 @@ pub(in crate::exec) async fn wait_for_writers(mut rows: Vec<Bytes>, cx: &mut Exe
 
 /// Locks `rows` against writers and gives the locks back. Returns those that were skipped.
 async fn lock_briefly(rows: &[Bytes], wait: LockWait, cx: &mut ExecContext<'_>) -> Result<Vec<Bytes>> {
-    let before: Vec<_> = rows.iter().map(|row| (row.clone(), cx.txn.lock_strength(row))).collect();
+    let before: Vec<_> = rows.iter().map(|row| (row.clone(), cx.txn.status().lock_strength(row))).collect();
     let lock = Some(Locking { strength: LockStrength::Share, wait });
     let got = cx.get(rows.iter().map(|row| Get { key: row.clone(), columns: Columns::Existence, lock }).collect()).await?;
-    cx.txn.weaken_locks(&before).await;
+    cx.txn.row_locks().weaken(&before).await;
     Ok(rows.iter().zip(got).filter(|(_, got)| *got == Got::Skipped).map(|(row, _)| row.clone()).collect())
 }

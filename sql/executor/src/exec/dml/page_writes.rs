@@ -124,11 +124,13 @@ impl Pages {
                 None => None,
             };
             let written = match in_flight.take() {
-                Some((span, _)) if !cx.cancel.run(cx.txn.is_page_written()).await?.map_err(kv_error)? => return Ok(Some(span)),
+                Some((span, _)) if !cx.cancel.run(cx.txn.bulk_writes().is_page_written()).await?.map_err(kv_error)? => {
+                    return Ok(Some(span));
+                }
                 sent => sent.map(|(_, change)| change),
             };
             if let Some((mut change, rest)) = next {
-                cx.txn.write_page(std::mem::take(&mut change.writes), self.writer.strength).map_err(kv_error)?;
+                cx.txn.bulk_writes().write_page(std::mem::take(&mut change.writes), self.writer.strength).map_err(kv_error)?;
                 in_flight = std::mem::replace(&mut unread, rest).map(|span| (span, change));
             }
             if let Some(change) = written {
@@ -153,12 +155,14 @@ impl Pages {
         let Some((_, scan)) = source_of(plan).and_then(scan_of) else { return Ok(None) };
         self.writer.prepare(cx).await?;
         cx.cancel.enter().await;
-        let read = cx.txn.read_page(format.request(span, self.writer.page_rows_max));
+        let mut reader = cx.txn.reader(cx.reads.clone());
+        let read = reader.read_page(format.request(span, self.writer.page_rows_max));
         let page = match cx.cancel.run(monitor::reading(cx.functions.monitor(), read)).await? {
             Ok(Some(page)) => page,
             Ok(None) | Err(KvError::Program(_)) => return Ok(None),
             Err(error) => return Err(kv_error(error)),
         };
+        drop(reader);
         let filter = scan.filter.as_ref().filter(|_| format.is_unfiltered);
         Ok(self.writer.change(page.rows, format, filter, plan, cx).await.ok().flatten().map(|change| (change, page.resume)))
     }

@@ -127,7 +127,10 @@ impl RowRules<'_> {
         let has_parents = self.writer.relation.table().is_some_and(|table| !table.foreign_keys.is_empty());
         let is_first_batch = cx.state.writes_once && cx.state.affected == 0 && matches!(self.driver, Driver::Batches | Driver::WholeInsert);
         let is_small = changes.len() <= EARLY_PARENT_ROWS_MAX;
-        has_parents && is_first_batch && is_small && keys.iter().any(|key| cx.txn.is_in_other_region(key) && !cx.txn.would_guess(key))
+        has_parents
+            && is_first_batch
+            && is_small
+            && keys.iter().any(|key| cx.txn.topology().is_in_other_region(key) && !cx.reads_optimistically(key))
     }
 }
 

@@ -6,7 +6,7 @@
 //! | pages at the leaseholder | a large UPDATE or DELETE (`page_writes`) | go through the buffer |
 //! | a load, as intents or sorted files | many new rows (`exec::copy`) | are checked by the leaseholder |
 //!
-//! The transaction has conditions of its own: `Txn::read_page` and `Txn::load_method` apply them.
+//! The transaction has conditions of its own: `Reader::read_page` and `Status::load_method` apply them.
 
 use bytes::Bytes;
 use meridian_storage::{Key, Version};
@@ -132,7 +132,7 @@ impl Sink<'_> {
 impl RowRules<'_> {
     /// Whether [`Sink::Unchecked`] may be used. A transaction that has met others waits for them with locks instead.
     pub(super) fn may_leave_keys_to_commit(&self, cx: &ExecContext<'_>) -> bool {
-        self.driver == Driver::WholeInsert && cx.autocommit && !cx.txn.has_restarted()
+        self.driver == Driver::WholeInsert && cx.autocommit && !cx.txn.status().has_restarted()
     }
 
     /// How a load of this size writes its rows.
@@ -141,7 +141,7 @@ impl RowRules<'_> {
             return LoadMethod::Buffer;
         }
         // The parents of a region key are looked up meanwhile. They may be in the same table, and files cannot be read until the load is complete.
-        cx.txn.load_method(target, if self.writer.relation.region_key().is_some() { LoadSize::Small } else { size })
+        cx.txn.status().load_method(target, if self.writer.relation.region_key().is_some() { LoadSize::Small } else { size })
     }
 
     /// Whether [`Sink::Page`] can take the effects of an UPDATE with these `assignments`, or else of a DELETE. Their rows are written before

@@ -53,7 +53,7 @@ impl SortedWrites {
                 if batch.is_empty() {
                     break;
                 }
-                cx.cancel.run(cx.txn.write_sorted(batch)).await?.map_err(kv_error)?;
+                cx.cancel.run(cx.txn.bulk_writes().write_sorted(batch)).await?.map_err(kv_error)?;
             }
         }
         Ok(())

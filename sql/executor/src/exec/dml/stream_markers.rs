@@ -16,7 +16,7 @@ fn mark_event(key: &[u8], kind: u8, row: &[u8], cx: &mut ExecContext<'_>) -> Res
 }
 
 fn may_have_written(key: &Key, cx: &ExecContext<'_>) -> bool {
-    cx.txn.own_write(key).is_some() || cx.txn.may_have_spilled(key)
+    cx.txn.status().own_write(key).is_some() || cx.txn.status().may_have_spilled(key)
 }
 
 impl TableWriter {
@@ -24,9 +24,9 @@ impl TableWriter {
         markers::are_needed(&cx.catalog, self.relation.database) && is_publishable(&cx.catalog, &self.relation)
     }
 
-    /// Call after `Txn::mark_if_replaced` for a row that is inserted at `key`.
+    /// Call after `RowIdentity::mark_if_replaced` for a row that is inserted at `key`.
     pub(super) fn mark_insert(&self, key: &Key, cx: &mut ExecContext<'_>) -> Result<()> {
-        if self.needs_markers(cx) && cx.txn.own_write(&markers::of_replacement(key)).is_some() {
+        if self.needs_markers(cx) && cx.txn.status().own_write(&markers::of_replacement(key)).is_some() {
             mark_event(key, markers::INSERTED, &[], cx)?;
         }
         Ok(())

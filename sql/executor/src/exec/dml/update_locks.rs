@@ -44,7 +44,7 @@ impl UpdateLocks {
     /// Takes those that the transaction does not have yet.
     pub async fn take(mut self, writer: &TableWriter, cx: &mut ExecContext<'_>) -> Result<()> {
         for (keys, strength) in [(&mut self.rows, LockStrength::Update), (&mut self.entries, LockStrength::NoKeyUpdate)] {
-            keys.retain(|key| cx.txn.lock_strength(key) < Some(strength));
+            keys.retain(|key| cx.txn.status().lock_strength(key) < Some(strength));
             keys.sort_unstable();
         }
         if !self.rows.is_empty() {
@@ -69,7 +69,7 @@ async fn lock_rows(writer: &TableWriter, rows: &[Key], lock: Locking, cx: &mut E
 /// Locks `rows` `FOR UPDATE`. The statement starts again if one has changed while it waited.
 async fn upgrade(writer: &TableWriter, rows: &[Key], cx: &mut ExecContext<'_>) -> Result<()> {
     let blocking = Locking { strength: LockStrength::Update, wait: cx.lock_wait(LockWait::Block(None)) };
-    if rows.iter().any(|row| cx.txn.would_guess(row)) {
+    if rows.iter().any(|row| cx.reads_optimistically(row)) {
         return cx.get(gets(rows, blocking)).await.map(drop);
     }
     let tried = lock_rows(writer, rows, Locking { wait: LockWait::SkipLocked, ..blocking }, cx).await?;
@@ -79,10 +79,10 @@ async fn upgrade(writer: &TableWriter, rows: &[Key], cx: &mut ExecContext<'_>) -
     let mut earlier = Vec::with_capacity(rows.len());
     for row in rows {
         if cx.own_write(row).await?.is_none() {
-            earlier.push((row.clone(), cx.txn.lock_strength_before_statement(row)));
+            earlier.push((row.clone(), cx.txn.status().lock_strength_before_statement(row)));
         }
     }
-    cx.txn.weaken_locks(&earlier).await;
+    cx.txn.row_locks().weaken(&earlier).await;
     let after = lock_rows(writer, rows, blocking, cx).await?;
     match rows.iter().zip(before.iter().zip(&after)).find(|(_, (before, after))| before != after) {
         Some((row, _)) => Err(RetryCause::ChangedBeforeLock.at(row.clone()).into()),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use meridian_clock::controls::Control;
 use meridian_clock::thresholds::LINEAR_KNOWN_KEYS;
-use meridian_txn::api::{ChangedSince, Columns, Get, Got, LockStrength};
+use meridian_txn::api::{ChangedSince, Columns, Get, Got, LockStrength, Validation};
 use rustc_hash::FxHashMap;
 
 use super::describe::unique_violation;
@@ -151,11 +151,9 @@ impl TableWriter {
     /// Notes which of `keys` are taken, without a lock. It leaves out those whose rows other transactions are changing or have changed.
     pub(crate) async fn learn_taken(&self, keys: &[Bytes], known: &mut UniqueKeys, cx: &mut ExecContext<'_>) -> Result<()> {
         let look = keys.iter().map(|key| Get { key: key.clone(), columns: Columns::Existence, lock: None }).collect();
-        cx.txn.glance(true);
-        let seen = cx.get(look).await;
-        cx.txn.glance(false);
+        let seen = cx.validating(Validation::Never).get(look).await?;
         let mut owned = Vec::new();
-        for (key, got) in keys.iter().zip(seen?) {
+        for (key, got) in keys.iter().zip(seen) {
             if let Got::Value(Some(value)) = got {
                 owned.push((key_owners::owner_of(self, key, &value)?, key));
             }

@@ -18,7 +18,7 @@ use std::sync::OnceLock;
 
 use bytes::Bytes;
 use meridian_clock::controls::Control;
-use meridian_txn::api::{Columns, Get, Got};
+use meridian_txn::api::{Columns, Get, Got, Validation};
 use rustc_hash::FxHashSet;
 use smallvec::SmallVec;
 
@@ -138,10 +138,8 @@ pub(crate) async fn written_later(keys: Vec<Bytes>, cx: &mut ExecContext<'_>) ->
         written.extend(cx.own_write(&key).await?.map(|value| (key, Got::Value(value))));
     }
     let gets = written.iter().map(|(key, _)| Get { key: key.clone(), columns: Columns::All, lock: None }).collect();
-    cx.txn.glance(true);
-    let in_snapshot = cx.get(gets).await;
-    cx.txn.glance(false);
-    Ok(written.into_iter().zip(in_snapshot?).filter(|((_, now), then)| now != then).map(|((key, _), _)| key).collect())
+    let in_snapshot = cx.validating(Validation::Never).get(gets).await?;
+    Ok(written.into_iter().zip(in_snapshot).filter(|((_, now), then)| now != then).map(|((key, _), _)| key).collect())
 }
 
 /// Whether a locking read has to ask [`written_later`].

@@ -194,11 +194,11 @@ pub(super) async fn lock_referenced(
     let mut keys = changes.iter().map(|change| layout.key(&change.old)).collect::<Result<Vec<_>>>()?;
     keys.sort_unstable();
     let lock = Some(Locking { strength: LockStrength::Update, wait: cx.lock_wait(LockWait::Block(None)) });
-    let missing: Vec<_> = keys.iter().filter(|key| cx.txn.lock_strength(key) != Some(LockStrength::Update)).collect();
+    let missing: Vec<_> = keys.iter().filter(|key| cx.txn.status().lock_strength(key) != Some(LockStrength::Update)).collect();
     for some in missing.chunks(FOREIGN_KEY_BATCH.get()) {
         cx.get(some.iter().map(|key| Get { key: (*key).clone(), columns: Columns::Existence, lock }).collect()).await?;
     }
-    keys.iter().for_each(|key| cx.txn.require_unbroken(key));
+    keys.iter().for_each(|key| cx.txn.row_locks().require_unbroken(key));
     if !missing.is_empty() {
         // Children that were committed before the locks were given are to be seen.
         cx.txn.begin_statement();

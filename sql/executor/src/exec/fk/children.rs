@@ -6,7 +6,7 @@
 use meridian_clock::thresholds::{CHILD_ENTRIES_PER_KEY, CHILD_FILTER_KEYS, CHILD_PAGE_ROWS, DIRECT_ACTION_KEYS};
 use meridian_storage::key::{Key, Span, prefix_end};
 use meridian_storage::mvcc::Direction;
-use meridian_txn::api::{Columns, Get, Got, Isolation, LockStrength, LockWait, Locking, Scan as KvScan};
+use meridian_txn::api::{Columns, Get, Got, Isolation, LockStrength, LockWait, Locking, Scan as KvScan, Validation};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::equality::Equality;
@@ -20,6 +20,7 @@ use crate::exec::context::{ExecContext, table_of};
 use crate::exec::large_values::Unused;
 use crate::exec::scan::layout::{IndexLayout, KeyPart};
 use crate::exec::scan::ranges::{Stretch, stretches};
+use crate::exec::scan::span_pages::SpanPages;
 use crate::exec::scan::{Access, ScanOperator};
 use crate::exec::{Operator, value};
 use crate::plan::expr::Expr;
@@ -28,25 +29,22 @@ use crate::types::{DataType, Datum};
 
 /// Positions of those of `keys` (in child types) that some row of the child refers to, ascending.
 pub(crate) async fn referred(key: &ForeignKey, keys: &[Vec<Datum>], cx: &mut ExecContext<'_>) -> Result<Vec<usize>> {
-    insist(key, cx)?;
+    let validation = validation(key, cx)?;
     let outer = std::mem::replace(&mut cx.state.written.large.unused, Unused::all(table_of(&key.child)?));
-    let found = keys_referred_to(key, keys, cx).await;
+    let found = keys_referred_to(key, keys, &mut cx.validating(validation)).await;
     cx.state.written.large.unused = outer;
-    found.inspect(|_| cx.txn.insist(false))
+    found
 }
 
-/// Makes the commit check that no child has come where none was seen. Mostly that is not needed: a transaction that adds a child locks its parent, and so waits
+/// Whether the commit must check that no child has come where none was seen. Mostly that is not needed: a transaction that adds a child locks its parent, and so waits
 /// for one that deletes the parent. But a serializable child takes no lock on a `GLOBAL` parent where `global_parents::can_lock` says no.
 /// And where timestamps are closed ahead, as with `global_reads`, the parent's lock can be free before the child's commit is visible.
-fn insist(key: &ForeignKey, cx: &mut ExecContext<'_>) -> Result<()> {
-    needs_validation(key, cx).map(|needs| cx.txn.insist(needs))
-}
-
-pub(super) fn needs_validation(key: &ForeignKey, cx: &ExecContext<'_>) -> Result<bool> {
+pub(super) fn validation(key: &ForeignKey, cx: &ExecContext<'_>) -> Result<Validation> {
     let parent = cx.relation(key.descriptor()?.referenced_table)?;
     // A snapshot that stays may be older than the child.
     let stays = cx.pace.isolation == Isolation::RepeatableRead;
-    Ok(stays || cx.txn.has_lock_closed_ahead() || parent.locality == Some(TableLocality::Global))
+    let is_needed = stays || cx.txn.status().has_lock_closed_ahead() || parent.locality == Some(TableLocality::Global);
+    Ok(if is_needed { Validation::Always } else { Validation::ByIsolation })
 }
 
 async fn keys_referred_to(key: &ForeignKey, keys: &[Vec<Datum>], cx: &mut ExecContext<'_>) -> Result<Vec<usize>> {
@@ -91,9 +89,10 @@ async fn by_prefix(wanted: &[(Key, usize)], is_contiguous: bool, cx: &mut ExecCo
     let (mut found, mut at, mut seen) = (Vec::new(), 0, 0);
     let mut rest = (wanted.len() > 1 && is_contiguous).then(|| Span { start: first.clone(), end: prefix_end(last) });
     let in_one_go = rest.is_some();
-    while let Some(span) = rest.take_if(|_| seen <= CHILD_ENTRIES_PER_KEY.get() * wanted.len()) {
-        cx.cancel.go_on().await?;
-        let page = cx.scan(scan_of(span, CHILD_PAGE_ROWS.get())).await?;
+    let mut pages = SpanPages::all(rest.clone().map(|span| scan_of(span, CHILD_PAGE_ROWS.get())));
+    while seen <= CHILD_ENTRIES_PER_KEY.get() * wanted.len()
+        && let Some((_, page)) = pages.next(cx).await?
+    {
         seen += page.rows.len();
         for (entry, _) in &page.rows {
             while wanted.get(at).is_some_and(|(prefix, _)| *prefix < *entry && !entry.starts_with(prefix)) {
@@ -180,7 +179,8 @@ pub(crate) async fn rows_by(
     let regions = region_key::regions_of_deleted(key, keys, cx)?;
     let mut scan = ChildScan::new(key, columns, keys, lock, regions.as_deref(), cx)?;
     let locked = cx.state.checks.locked_children.remove(&key.descriptor()?.oid);
-    let locked = locked.filter(|rows| rows.iter().all(|(row, _)| cx.txn.own_write(row).is_none() && !cx.txn.may_have_spilled(row)));
+    let locked = locked
+        .filter(|rows| rows.iter().all(|(row, _)| cx.txn.status().own_write(row).is_none() && !cx.txn.status().may_have_spilled(row)));
     let locked = match (locked, lock) {
         (None, Some(strength)) if keys.len() > CHILD_FILTER_KEYS.get() && !scan.has_exact_index()? => {
             let unlocked = ChildScan::new(key, columns, keys, None, regions.as_deref(), cx)?;
@@ -263,9 +263,7 @@ impl<'a> ChildScan<'a> {
 
     /// The next rows, each with the position of its key. They may be none.
     pub async fn next(&mut self, cx: &mut ExecContext<'_>) -> Result<Option<Vec<(usize, Vec<Datum>)>>> {
-        insist(self.key, cx)?;
-        let batch = self.operator.next(&self.plan, cx).await?;
-        cx.txn.insist(false);
+        let batch = self.operator.next(&self.plan, &mut cx.validating(validation(self.key, cx)?)).await?;
         let (Some(batch), table, mut rows) = (batch, table_of(&self.key.child)?, Vec::new()) else { return Ok(None) };
         for row in batch.rows() {
             let place = self.wanted.get(&self.equality.folded(self.columns, values_of(table, self.columns, row))?);

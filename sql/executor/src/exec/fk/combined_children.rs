@@ -1,9 +1,9 @@
 //! Searches the children of deleted parents by all foreign keys in one round, and locks those that actions will change in a second one.
 
 use meridian_storage::Key;
-use meridian_txn::api::{Columns, Get, Got, LockStrength, LockWait, Locking, Page};
+use meridian_txn::api::{Columns, Get, Got, LockStrength, LockWait, Locking, Page, Validation};
 
-use super::children::{ChildSpans, index_spans, needs_validation, scan_of};
+use super::children::{ChildSpans, index_spans, scan_of, validation};
 use super::{ForeignKey, is_check};
 use crate::catalog::descriptor::Oid;
 use crate::error::Result;
@@ -16,21 +16,23 @@ const LOCKED_ROWS_MAX: usize = 1024;
 
 /// For each foreign key with its keys, whether it certainly has no such children. `locks`: the actions of these keys run next.
 pub(super) async fn are_absent(asked: &[(ForeignKey, Vec<Vec<Datum>>)], locks: bool, cx: &mut ExecContext<'_>) -> Result<Vec<bool>> {
-    let (mut searches, mut scans, mut insists) = (Vec::new(), Vec::new(), false);
+    let (mut searches, mut scans, mut strictest) = (Vec::new(), Vec::new(), Validation::ByIsolation);
     for (at, (key, keys)) in asked.iter().enumerate() {
         let Some(index) = index_spans(key, keys, cx)? else { continue };
         // Another action on the same table could move the rows first.
         let is_only_action =
             !is_check(key.descriptor()?.on_delete) && asked.iter().filter(|(other, _)| other.child.id == key.child.id).count() == 1;
-        let lists = locks && is_only_action && index.is_exact && index.spans.iter().any(|span| cx.txn.is_in_other_region(&span.start));
+        let lists =
+            locks && is_only_action && index.is_exact && index.spans.iter().any(|span| cx.txn.topology().is_in_other_region(&span.start));
         let scan = |span| if lists { far_locks::listing(span, Columns::All) } else { scan_of(span, 1) };
         scans.extend(index.spans.iter().cloned().map(scan));
         searches.push((at, index, lists));
-        insists |= needs_validation(key, cx)?;
+        strictest = strictest.max(validation(key, cx)?);
     }
-    cx.txn.insist(insists);
-    let pages = if searches.iter().any(|(.., lists)| *lists) { cx.scan_many(scans).await? } else { cx.scan_firsts(scans).await? };
-    cx.txn.insist(false);
+    let pages = match searches.iter().any(|(.., lists)| *lists) {
+        true => cx.validating(strictest).scan_many(scans).await?,
+        false => cx.validating(strictest).scan_firsts(scans).await?,
+    };
     let (mut pages, mut absent, mut listed, mut count) = (pages.into_iter(), vec![false; asked.len()], Vec::new(), 0);
     for (at, index, lists) in searches {
         let pages: Vec<Page> = pages.by_ref().take(index.spans.len()).collect();
@@ -59,13 +61,17 @@ async fn lock_listed(listed: Vec<(Oid, Vec<Key>)>, cx: &mut ExecContext<'_>) -> 
         return Ok(());
     }
     let lock = Some(Locking { strength: LockStrength::Update, wait: LockWait::SkipLocked });
-    let new: Vec<Key> = rows.iter().filter(|row| cx.txn.lock_strength(row).is_none() && cx.txn.own_write(row).is_none()).cloned().collect();
+    let new: Vec<Key> = rows
+        .iter()
+        .filter(|row| cx.txn.status().lock_strength(row).is_none() && cx.txn.status().own_write(row).is_none())
+        .cloned()
+        .collect();
     let got = cx.get(rows.iter().map(|key| Get { key: key.clone(), columns: Columns::All, lock }).collect()).await?;
-    if rows.iter().zip(&got).all(|(row, got)| matches!(got, Got::Value(Some(_))) && !cx.txn.is_newer_than_snapshot(row)) {
+    if rows.iter().zip(&got).all(|(row, got)| matches!(got, Got::Value(Some(_))) && !cx.txn.status().is_newer_than_snapshot(row)) {
         let mut got = got.into_iter();
         cx.state.checks.locked_children.extend(listed.into_iter().map(|(key, rows)| (key, rows.into_iter().zip(got.by_ref()).collect())));
     } else {
-        cx.txn.unlock(&new).await;
+        cx.txn.row_locks().unlock(&new).await;
     }
     Ok(())
 }

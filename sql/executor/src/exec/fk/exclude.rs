@@ -30,7 +30,7 @@ use bytes::Bytes;
 use meridian_clock::thresholds::EXCLUSION_PAGE_ROWS;
 use meridian_storage::mvcc::Direction;
 use meridian_storage::{Key, Span};
-use meridian_txn::api::{Columns, Get, Got, Isolation, LockStrength, LockWait, Locking, Scan};
+use meridian_txn::api::{Columns, Get, Got, Isolation, LockStrength, LockWait, Locking, ReadOptions, Scan, Validation};
 
 use super::{Timing, values_of};
 use crate::catalog::descriptor::{ConstraintKind, Exclusion, IndexDescriptor, RelationDescriptor, TableDescriptor};
@@ -42,6 +42,7 @@ use crate::exec::dml::describe::key_text;
 use crate::exec::dml::index_calls::satisfies;
 use crate::exec::eval::eval;
 use crate::exec::scan::layout::{EntryReader, IndexLayout, index_of};
+use crate::exec::scan::span_pages::SpanPages;
 use crate::exec::value;
 use crate::functions::operators_named;
 use crate::plan::expr::{Expr, FunctionRef};
@@ -207,13 +208,10 @@ impl<'a> Rule<'a> {
         }
         let mut memory = cx.memory.reservation();
         for (number, span, _) in spans {
-            let mut rest = Some(span);
-            while let Some(span) = rest {
-                cx.cancel.go_on().await?;
-                let page = cx.scan(scan(span, Direction::Forward, EXCLUSION_PAGE_ROWS.get())).await?;
+            let mut pages = SpanPages::all([scan(span, Direction::Forward, EXCLUSION_PAGE_ROWS.get())]);
+            while let Some((_, page)) = pages.next(cx).await? {
                 memory.require(page.rows.iter().map(|(key, value)| key.len() + value.len()).sum(), "An exclusion constraint")?;
                 found.extend(page.rows.into_iter().map(|(key, value)| (number, key, value)));
-                rest = page.resume;
             }
         }
         Ok(found)
@@ -224,12 +222,10 @@ impl<'a> Rule<'a> {
         let there: Vec<(usize, Vec<Datum>, &Key)> =
             present.iter().map(|number| (*number, self.key_of(&rows[*number]), &keys[*number])).collect();
         cx.txn.begin_statement();
-        let reads_present = cx.txn.scan_present(true);
-        cx.txn.insist(cx.pace.isolation == Isolation::RepeatableRead && !reads_present);
-        let others = self.others(&there, cx).await;
-        cx.txn.scan_present(false);
-        cx.txn.insist(false);
-        let others = others?;
+        let at = cx.txn.snapshot().present();
+        let may_be_outdated = cx.pace.isolation == Isolation::RepeatableRead && at.is_none();
+        let validation = if may_be_outdated { Validation::Always } else { Validation::ByIsolation };
+        let others = self.others(&there, &mut cx.with_reads(ReadOptions { validation, at, ..cx.reads.clone() })).await?;
         let primary = IndexLayout::new(self.table, &self.table.primary)?;
         let mut first: Option<(usize, Met)> = None;
         for (number, key, value) in others {
@@ -263,7 +259,7 @@ impl<'a> Rule<'a> {
         cx.get(vec![Get { key: met.row, columns: Columns::Existence, lock }]).await?;
         let met = self.first_met(rows, &keys, &present, cx).await?;
         if met.is_some() {
-            cx.txn.unlock(&claims).await;
+            cx.txn.row_locks().unlock(&claims).await;
         }
         Ok(met)
     }
@@ -318,7 +314,7 @@ pub(crate) async fn is_excluded(
         // The check reads the present. The rest of the statement goes on with its own snapshot.
         let view = cx.txn.view();
         let met = Rule::new(&excluding)?.met(&[row_of_key], false, cx).await?;
-        cx.txn.look_from(view);
+        cx.txn.snapshot().restore(view);
         if met.is_some() {
             return Ok(true);
         }
@@ -335,14 +331,11 @@ pub(crate) fn excludes(table: &TableDescriptor) -> bool {
 pub async fn validate(relation: &Arc<RelationDescriptor>, index: u32, cx: &mut ExecContext<'_>) -> Result<()> {
     let excluding = Excluding { relation: relation.clone(), index };
     let rule = Rule::new(&excluding)?;
-    let mut rest = Some(Span::prefix(rule.layout.prefix.clone()));
+    let (span, columns, direction) = (Span::prefix(rule.layout.prefix.clone()), rule.reader.dependency(), Direction::Forward);
+    let limit_rows = EXCLUSION_PAGE_ROWS.get();
+    let mut pages = SpanPages::all([Scan { span, direction, columns, limit_rows, limit_bytes: 0, program: None, lock: None }]);
     let (mut group, mut members): (Vec<u8>, Vec<Vec<Datum>>) = Default::default();
-    while let Some(span) = rest {
-        cx.cancel.go_on().await?;
-        let (columns, direction) = (rule.reader.dependency(), Direction::Forward);
-        let page = cx
-            .scan(Scan { span, direction, columns, limit_rows: EXCLUSION_PAGE_ROWS.get(), limit_bytes: 0, program: None, lock: None })
-            .await?;
+    while let Some((_, page)) = pages.next(cx).await? {
         for (key, value) in &page.rows {
             let mut own = Vec::with_capacity(rule.reader.width);
             rule.reader.read(key, value, &mut own)?;
@@ -364,7 +357,6 @@ pub async fn validate(relation: &Arc<RelationDescriptor>, index: u32, cx: &mut E
             }
             members.push(own);
         }
-        rest = page.resume;
     }
     Ok(())
 }

@@ -68,7 +68,7 @@ pub(super) fn can_lock(count: usize, cx: &mut ExecContext<'_>) -> bool {
 
 /// Which of the `keys` of a unique index of `table` exist. Their rows stay until the transaction ends. `None`: the caller must lock the rows.
 pub(super) async fn found(table: Oid, keys: &[Key], index: &ParentLocks, cx: &mut ExecContext<'_>) -> Result<Option<Vec<bool>>> {
-    cx.txn.see_own_writes();
+    cx.txn.snapshot().see_own_writes();
     let mut rows = index.read_row_keys(keys, cx).await?;
     loop {
         cx.cancel.go_on().await?;
@@ -120,9 +120,9 @@ impl ParentWriter {
     pub async fn scan(self, scan: Scan, of_snapshot: bool, cx: &mut ExecContext<'_>) -> Result<Page> {
         let mut held = Vec::new();
         if self.wait == LockWait::SkipLocked {
-            held = cx.txn.locks_within(&scan.span);
+            held = cx.txn.status().locks_within(&scan.span);
         } else {
-            let expected = cx.cancel.run(cx.txn.preview_keys(&scan)).await?.map_err(kv_error)?;
+            let expected = cx.cancel.run(cx.txn.row_locks().preview_keys(&scan)).await?.map_err(kv_error)?;
             self.exclude_children(&expected, cx).await?;
         }
         let mut page = if of_snapshot { cx.scan_snapshot_rows(scan).await? } else { cx.scan(scan).await? };
@@ -130,7 +130,7 @@ impl ParentWriter {
         let strength_before = |key: &Key| held.binary_search_by(|(other, _)| other.cmp(key)).ok().map(|at| held[at].1);
         let left_out = page.rows.extract_if(.., |(key, _)| skipped.contains(key));
         let restored: Vec<_> = left_out.map(|(key, _)| (key.clone(), strength_before(&key))).collect();
-        cx.txn.weaken_locks(&restored).await;
+        cx.txn.row_locks().weaken(&restored).await;
         Ok(page)
     }
 

@@ -752,7 +752,12 @@ async fn still_referenced(key: &ForeignKey, values: &[Datum], cx: &mut ExecConte
 }
 
 /// The number of the partition that the parent of a child row is in: its key has all columns that decide about it.
-fn number_of_parent(key: &ForeignKey, parent: &RelationDescriptor, values: &[Datum], cx: &mut ExecContext<'_>) -> Result<Option<Datum>> {
+fn number_of_parent(
+    key: &ForeignKey,
+    parent: &Arc<RelationDescriptor>,
+    values: &[Datum],
+    cx: &mut ExecContext<'_>,
+) -> Result<Option<Datum>> {
     if parent.partitioned.is_none() {
         return Ok(None);
     }
@@ -765,7 +770,7 @@ fn number_of_parent(key: &ForeignKey, parent: &RelationDescriptor, values: &[Dat
             row[at] = value::cast(value.clone(), from, to, -1, false, &mut cx.eval().functions)?;
         }
     }
-    let checks = cx.expressions.row_checks(parent)?;
+    let checks = cx.row_checks(parent)?;
     checks.generated.first().map(|(_, number)| eval(number, &row, &mut cx.eval())).transpose()
 }
 

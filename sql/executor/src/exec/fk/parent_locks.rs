@@ -42,7 +42,7 @@ impl ParentLocks {
         match (self.lock, &self.rows) {
             (Some(lock), Some((reader, primary))) => Box::pin(lock_entries_and_rows(keys, reader, primary, lock, cx)).await,
             _ => {
-                let mut found: Vec<bool> = keys.iter().map(|key| self.is_locking() && cx.txn.holds_row(key)).collect();
+                let mut found: Vec<bool> = keys.iter().map(|key| self.is_locking() && cx.txn.status().holds_row(key)).collect();
                 let asked = keys.iter().zip(&found).filter(|(_, is_held)| !**is_held).map(|(key, _)| key);
                 let answers = cx.get(gets(asked, Columns::Existence, self.lock)).await?;
                 found.iter_mut().filter(|is_held| !**is_held).zip(&answers).for_each(|(found, got)| *found = exists(got));
@@ -76,7 +76,7 @@ impl ParentLocks {
 /// Returns whether each key exists; `None` if another transaction holds it. The keys are the possible ones of so many `parents`.
 pub(super) async fn try_lock(keys: &[(&ParentLocks, Key)], parents: usize, cx: &mut ExecContext<'_>) -> Result<Vec<Option<bool>>> {
     let lock = Some(Locking { strength: LockStrength::KeyShare, wait: LockWait::SkipLocked });
-    let was_held: Vec<bool> = keys.iter().map(|(_, key)| cx.txn.holds_row(key)).collect();
+    let was_held: Vec<bool> = keys.iter().map(|(_, key)| cx.txn.status().holds_row(key)).collect();
     let asked: Vec<usize> = (0..keys.len()).filter(|at| !was_held[*at] || keys[*at].0.rows.is_some()).collect();
     let of_entries = asked.iter().map(|at| Get { key: keys[*at].1.clone(), columns: keys[*at].0.columns(), lock }).collect();
     let entries = cx.get_at_most(of_entries, parents).await?;
@@ -84,14 +84,14 @@ pub(super) async fn try_lock(keys: &[(&ParentLocks, Key)], parents: usize, cx: &
     for (at, entry) in asked.into_iter().zip(&entries) {
         let (index, key) = &keys[at];
         found[at] = (*entry != Got::Skipped).then(|| exists(entry));
-        rows.extend(index.row_key(key, entry)?.filter(|row| row != key && !cx.txn.holds_row(row)).map(|row| (at, row)));
+        rows.extend(index.row_key(key, entry)?.filter(|row| row != key && !cx.txn.status().holds_row(row)).map(|row| (at, row)));
     }
     let (locked, mut released) = (cx.get(gets(rows.iter().map(|(_, row)| row), Columns::Existence, lock)).await?, Vec::new());
     for ((at, _), _) in rows.into_iter().zip(locked).filter(|(_, got)| *got == Got::Skipped) {
         found[at] = None;
         released.extend((!was_held[at]).then(|| keys[at].1.clone()));
     }
-    cx.txn.unlock(&released).await;
+    cx.txn.row_locks().unlock(&released).await;
     Ok(found)
 }
 
@@ -102,7 +102,7 @@ async fn lock_entries_and_rows(
     lock: Locking,
     cx: &mut ExecContext<'_>,
 ) -> Result<Vec<bool>> {
-    let was_held: Vec<bool> = keys.iter().map(|key| cx.txn.lock_strength(key).is_some()).collect();
+    let was_held: Vec<bool> = keys.iter().map(|key| cx.txn.status().lock_strength(key).is_some()).collect();
     let (mut found, mut pending) = (vec![false; keys.len()], (0..keys.len()).collect::<Vec<usize>>());
     while !pending.is_empty() {
         cx.cancel.go_on().await?;
@@ -121,7 +121,7 @@ async fn lock_entries_and_rows(
         let mut busy_rows: Vec<Key>;
         (pending, busy_rows) = rows.into_iter().zip(locked).filter(|(_, got)| *got == Got::Skipped).map(|(row, _)| row).unzip();
         let released: Vec<Key> = pending.iter().filter(|at| !was_held[**at]).map(|at| keys[*at].clone()).collect();
-        cx.txn.unlock(&released).await;
+        cx.txn.row_locks().unlock(&released).await;
         busy_rows.sort_unstable();
         cx.get(gets(&busy_rows, Columns::Existence, Some(lock))).await?;
     }

@@ -41,7 +41,7 @@ pub(super) async fn locate(
 
 /// The key that the transaction holds already, or else the one at home.
 fn likeliest(keys: &Candidates, home: Option<i32>, cx: &ExecContext<'_>) -> Option<usize> {
-    keys.iter().position(|(_, key)| cx.txn.holds_row(key)).or_else(|| keys.iter().position(|(region, _)| Some(*region) == home))
+    keys.iter().position(|(_, key)| cx.txn.status().holds_row(key)).or_else(|| keys.iter().position(|(region, _)| Some(*region) == home))
 }
 
 /// A pair of numbers names a parent and one of its keys.
@@ -86,6 +86,6 @@ impl Search<'_> {
 
 /// Releases absent keys of parents, unless the transaction has locked them for another purpose.
 pub(super) async fn release_absent(mut keys: Vec<Key>, cx: &mut ExecContext<'_>) {
-    keys.retain(|key| cx.txn.lock_strength(key) <= Some(LockStrength::KeyShare));
-    cx.txn.unlock(&keys).await;
+    keys.retain(|key| cx.txn.status().lock_strength(key) <= Some(LockStrength::KeyShare));
+    cx.txn.row_locks().unlock(&keys).await;
 }

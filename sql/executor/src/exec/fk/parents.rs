@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use meridian_clock::thresholds::PARENT_KEYS_IN_MEMORY;
-use meridian_txn::api::{LockStrength, LockWait, Locking};
+use meridian_txn::api::{LockStrength, LockWait, Locking, Validation};
 use rustc_hash::FxHashSet;
 
 use super::check_log::BYTES_IN_MEMORY;
@@ -113,7 +113,7 @@ impl Parents {
         for (at, parent) in &parents {
             for n in 0..self.0[*at].keys.len() {
                 for (region, key) in parent.candidates(self.0[*at].keys.key(n), cx)? {
-                    let is_near = parent.places.as_ref().is_some_and(|[home, _]| home.contains(&region)) || cx.txn.holds_row(&key);
+                    let is_near = parent.places.as_ref().is_some_and(|[home, _]| home.contains(&region)) || cx.txn.status().holds_row(&key);
                     rounds[usize::from(!is_near)].push(((*at, n), (&parent.locks, key)));
                 }
             }
@@ -200,7 +200,7 @@ pub(crate) fn distant_parents(relation: &Arc<RelationDescriptor>, changes: &[Cha
         let Some(parent) = ParentKey::new(&key, cx).ok().filter(ParentKey::is_one_row) else { continue };
         rows.extend((0..keys.len()).flat_map(|n| parent.candidates(keys.key(n), cx).unwrap_or_default()).map(|(_, row)| row));
     }
-    rows.retain(|row| cx.txn.is_in_other_region(row) && !cx.txn.holds_row(row));
+    rows.retain(|row| cx.txn.topology().is_in_other_region(row) && !cx.txn.status().holds_row(row));
     Ok(rows)
 }
 
@@ -346,11 +346,7 @@ impl ParentKey {
             return absent(wanted, &self.locks, cx).await;
         }
         // The remover of a `GLOBAL` parent validates its search for children, so the commit need not check these locks.
-        let statement = cx.txn.statement_state();
-        cx.txn.insist(true);
-        let missing = absent(wanted, &self.locks, cx).await;
-        cx.txn.resume_statement(statement);
-        missing
+        absent(wanted, &self.locks, &mut cx.validating(Validation::Always)).await
     }
 
     /// Positions of the keys that none of the partitions has. The columns of the key need not decide the number, so each is asked in turn.

@@ -125,7 +125,7 @@ pub(super) fn is_with_parent(relation: &RelationDescriptor, row: &[Datum], cx: &
     if locked.is_some_and(|locked| locked.regions.get(&values) == Some(region)) {
         return Ok(true);
     }
-    Ok(parent_in_same_region(relation, row, cx)?.is_some_and(|key| cx.txn.holds_row(&key)))
+    Ok(parent_in_same_region(relation, row, cx)?.is_some_and(|key| cx.txn.status().holds_row(&key)))
 }
 
 /// The key that the parent of a complete row has if it is in that row's region.
@@ -171,7 +171,8 @@ pub(super) fn regions_of_deleted(key: &ForeignKey, keys: &[Vec<Datum>], cx: &mut
     }
     let (parent, mut regions) = (ParentKey::new(key, cx)?, Vec::new());
     for values in keys {
-        let Some((region, _)) = parent.candidates(values, cx)?.into_iter().find(|(_, key)| cx.txn.own_write(key) == Some(None)) else {
+        let Some((region, _)) = parent.candidates(values, cx)?.into_iter().find(|(_, key)| cx.txn.status().own_write(key) == Some(None))
+        else {
             return Ok(None);
         };
         regions.extend((!regions.contains(&region)).then_some(region));

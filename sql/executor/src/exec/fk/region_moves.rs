@@ -95,7 +95,7 @@ async fn move_children(key: &ForeignKey, keys: &[Vec<Datum>], sources: &[i32], t
 }
 
 async fn move_rows(key: &ForeignKey, writer: &TableWriter, rows: Vec<Vec<Datum>>, to: i32, cx: &mut ExecContext<'_>) -> Result<()> {
-    let (child, checks, (at, names)) = (&key.child, cx.expressions.row_checks(&key.child)?, region_column(&key.child)?);
+    let (child, checks, (at, names)) = (&key.child, cx.row_checks(&key.child)?, region_column(&key.child)?);
     let region = names.get(&to).ok_or_else(|| SqlError::internal("a parent in a region that its child does not have"))?;
     let (rules, mut moved) = (RowRules::new(writer, &checks, Driver::RegionMove), rows.clone());
     moved.iter_mut().for_each(|row| row[at] = region.clone());

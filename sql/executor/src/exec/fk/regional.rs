@@ -19,7 +19,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use meridian_clock::controls::Control;
 use meridian_clock::thresholds::{PARENT_KEYS_IN_MEMORY, REGIONAL_KEY_BATCH};
-use meridian_txn::api::{ChangedSince, Columns, Expect, Get, Got, LockStrength, LockWait, Locking};
+use meridian_txn::api::{ChangedSince, Columns, Expect, Get, Got, LockStrength, LockWait, Locking, Validation};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{Check, StatementChecks, UniqueKey, region_key, values_of};
@@ -82,7 +82,7 @@ pub(super) fn note(
     for index in spread(table, by_row) {
         let mut had = old.is_some();
         if index.predicate.is_some() {
-            let checks = cx.expressions.clone().row_checks(relation)?;
+            let checks = cx.row_checks(relation)?;
             if !has(index, &checks, new, cx)? {
                 continue;
             }
@@ -179,7 +179,7 @@ impl Spread {
 /// is a whole transaction does so, because it can run again unnoticed.
 pub(super) fn proof(keys: usize, cx: &ExecContext<'_>) -> Option<Locking> {
     let is_optimistic =
-        cx.autocommit && !cx.txn.has_restarted() && keys <= OPTIMISTIC_KEYS_MAX && cx.state.affected <= OPTIMISTIC_KEYS_MAX as u64;
+        cx.autocommit && !cx.txn.status().has_restarted() && keys <= OPTIMISTIC_KEYS_MAX && cx.state.affected <= OPTIMISTIC_KEYS_MAX as u64;
     (!cx.txn.is_strict() && !is_optimistic).then(|| key_lock(cx))
 }
 
@@ -197,17 +197,17 @@ async fn existing(
     cx: &mut ExecContext<'_>,
 ) -> Result<FxHashSet<Bytes>> {
     keys.sort_unstable();
-    let statement = cx.txn.statement_state();
-    cx.txn.see_own_writes();
-    cx.txn.insist(true);
+    let view = cx.txn.view();
+    cx.txn.snapshot().see_own_writes();
     let answers = match lock {
-        Some(lock) => Box::pin(lock_in_all_regions(keys, per_row, lock, cx)).await,
+        // The locks are the proof. Plain reads only choose the key to wait for.
+        Some(lock) => Box::pin(lock_in_all_regions(keys, per_row, lock, &mut cx.validating(Validation::ByIsolation))).await,
         None => {
             let keys: Vec<Bytes> = keys.into_iter().map(|(key, _)| key).collect();
-            read(&keys, cx).await.map(|got| keys.into_iter().zip(got).collect())
+            read(&keys, &mut cx.validating(Validation::Always)).await.map(|got| keys.into_iter().zip(got).collect())
         }
     };
-    cx.txn.resume_statement(statement);
+    cx.txn.snapshot().restore(view);
     Ok(answers?.into_iter().filter_map(|(key, got)| matches!(got, Got::Value(Some(_))).then_some(key)).collect())
 }
 
@@ -228,7 +228,6 @@ async fn lock_in_all_regions(
     while !keys.is_empty() {
         let asked: Vec<Bytes> = keys.iter().map(|(key, _)| key.clone()).collect();
         let mut new: BTreeSet<Bytes> = asked.iter().filter(|key| is_untouched(key, cx)).cloned().collect();
-        cx.txn.insist(true);
         let got = cx.lock_absent(&asked, Locking { wait: LockWait::SkipLocked, ..lock }).await?;
         let busy = keys.iter().zip(&got).filter(|(_, got)| **got == Got::Skipped).map(|((_, row), _)| *row).min();
         for ((key, _), got) in keys.iter().zip(got).filter(|((_, row), _)| busy.is_none_or(|busy| *row < busy)) {
@@ -236,10 +235,8 @@ async fn lock_in_all_regions(
             answers.push((key.clone(), got));
         }
         let Some(busy) = busy else { break };
-        let held: Vec<Bytes> = new.into_iter().filter(|key| cx.txn.lock_strength(key).is_some()).collect();
-        cx.txn.unlock(&held).await;
-        // The locks are the proof. The lookup's plain reads only choose the key to wait for.
-        cx.txn.insist(false);
+        let held: Vec<Bytes> = new.into_iter().filter(|key| cx.txn.status().lock_strength(key).is_some()).collect();
+        cx.txn.row_locks().unlock(&held).await;
         let of_row = keys.iter().filter(|(_, row)| *row == busy).map(|(key, _)| key.clone()).collect();
         let (of_row, got) =
             Lookup { columns: &Columns::Existence, lock, rows: per_row, is_check: true }.lock(of_row, &mut Vec::new(), cx).await?;
@@ -251,7 +248,7 @@ async fn lock_in_all_regions(
 
 /// Whether the transaction has neither locked nor written `key`.
 pub(in crate::exec) fn is_untouched(key: &Bytes, cx: &ExecContext<'_>) -> bool {
-    cx.txn.lock_strength(key).is_none() && cx.txn.own_write(key).is_none()
+    cx.txn.status().lock_strength(key).is_none() && cx.txn.status().own_write(key).is_none()
 }
 
 /// The entries of `probes` that are there. They stand for `rows` keys. A claim proves nothing: its row may be about to be deleted, or it may be
@@ -267,9 +264,9 @@ pub(super) async fn taken(probes: &[Probe], rows: usize, lock: Option<Locking>, 
     }
     let doubted: Vec<&Probe> = probes.iter().filter(|probe| doubted.contains(&probe.of)).collect();
     // The writer of the row needs its claims to commit, and the locks on the entries take their place.
-    let is_only_locked = |claim: &Bytes| cx.txn.lock_strength(claim).is_some() && cx.txn.own_write(claim).is_none();
+    let is_only_locked = |claim: &Bytes| cx.txn.status().lock_strength(claim).is_some() && cx.txn.status().own_write(claim).is_none();
     let claims: Vec<Bytes> = doubted.iter().filter_map(|probe| probe.claim.clone()).filter(is_only_locked).collect();
-    cx.txn.unlock(&claims).await;
+    cx.txn.row_locks().unlock(&claims).await;
     there.extend(existing(doubted.iter().map(|probe| (probe.entry.clone(), probe.of)).collect(), per_row, lock, cx).await?);
     Ok(there)
 }
@@ -290,7 +287,9 @@ pub(super) async fn check(checks: &[(UniqueKey, Vec<Datum>)], cx: &mut ExecConte
             probes.extend(spread.elsewhere(at, values)?);
         }
         // These keys were absent before the statement wrote. Another row of the statement may have them now.
-        probes.retain(|Probe { entry, .. }| !known.contains(entry) || cx.txn.own_write(entry).is_some() || cx.txn.may_have_spilled(entry));
+        probes.retain(|Probe { entry, .. }| {
+            !known.contains(entry) || cx.txn.status().own_write(entry).is_some() || cx.txn.status().may_have_spilled(entry)
+        });
         let mut lock = proof(probes.len(), cx);
         let mut there = taken(&probes, checks.len(), lock, cx).await?;
         let mut awaited = FxHashSet::default();
@@ -321,7 +320,7 @@ async fn wait_for_owners(
     cx: &mut ExecContext<'_>,
 ) -> Result<bool> {
     let found: Vec<&Probe> =
-        probes.iter().filter(|probe| there.contains(&probe.entry) && cx.txn.own_write(&probe.entry).is_none()).collect();
+        probes.iter().filter(|probe| there.contains(&probe.entry) && cx.txn.status().own_write(&probe.entry).is_none()).collect();
     if cx.txn.is_strict() {
         return Ok(false);
     }
@@ -338,8 +337,9 @@ async fn wait_for_owners(
         return Ok(false);
     }
     // The writers need these entries to commit.
-    let locked: Vec<Bytes> = found.iter().map(|probe| probe.entry.clone()).filter(|entry| cx.txn.lock_strength(entry).is_some()).collect();
-    cx.txn.unlock(&locked).await;
+    let locked: Vec<Bytes> =
+        found.iter().map(|probe| probe.entry.clone()).filter(|entry| cx.txn.status().lock_strength(entry).is_some()).collect();
+    cx.txn.row_locks().unlock(&locked).await;
     awaited.extend(changing.iter().cloned());
     key_owners::wait_for_writers(changing, cx).await.map(|()| true)
 }

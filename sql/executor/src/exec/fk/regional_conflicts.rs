@@ -149,7 +149,7 @@ pub(in crate::exec) async fn propose_where_found(
         conflicting.insert(probe.of);
         found.propose_at(probe, relation, rows)?;
     }
-    let is_needless = |(of, key): &(usize, &Bytes)| conflicting.contains(of) && cx.txn.lock_strength(key).is_some();
+    let is_needless = |(of, key): &(usize, &Bytes)| conflicting.contains(of) && cx.txn.status().lock_strength(key).is_some();
     found.locks = unlocked.into_iter().filter(is_needless).map(|(_, key)| key.clone()).collect();
     let is_proven_absent = |probe: &Probe| !there.contains(&probe.entry) && (lock.is_none() || !conflicting.contains(&probe.of));
     cx.state.checks.known.absent.extend(probes.into_iter().filter(is_proven_absent).map(|probe| probe.entry));

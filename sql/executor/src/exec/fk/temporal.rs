@@ -7,6 +7,8 @@
 //! has read under that lock. A parent's writer holds its row before it looks for children, so it sees every child that has counted on the
 //! row. It then checks those children in the same way, which locks the parents that remain.
 
+use std::sync::Arc;
+
 use meridian_clock::controls::Control;
 use meridian_clock::thresholds::PERIOD_PAGE_ROWS;
 use meridian_storage::mvcc::Direction;
@@ -20,6 +22,7 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::eval::eval;
 use crate::exec::scan::layout::{EntryReader, IndexLayout};
+use crate::exec::scan::span_pages::SpanPages;
 use crate::exec::value;
 use crate::types::range::{Multirange, Range};
 use crate::types::{DataType, Datum};
@@ -80,7 +83,7 @@ pub(super) fn note_parents(
             continue;
         }
         if cx.pace.isolation == Isolation::ReadCommitted {
-            cx.txn.require_unbroken(&primary.key(&change.old)?);
+            cx.txn.row_locks().require_unbroken(&primary.key(&change.old)?);
         }
         // No child refers to what its columns cannot hold.
         if super::actions::to_child_types(key, std::slice::from_ref(&values), cx).is_ok() {
@@ -127,7 +130,7 @@ pub(super) async fn uncovered(key: &ForeignKey, keys: &[Vec<Datum>], cx: &mut Ex
 /// Reads the rows of the referenced table by its key.
 struct ParentRows<'a> {
     key: &'a ForeignKey,
-    relation: &'a RelationDescriptor,
+    relation: &'a Arc<RelationDescriptor>,
     index: IndexLayout,
     primary: IndexLayout,
     /// Reads the period and the primary key from an entry of the index.
@@ -143,7 +146,7 @@ struct Parent {
 }
 
 impl<'a> ParentRows<'a> {
-    fn new(key: &'a ForeignKey, relation: &'a RelationDescriptor) -> Result<Self> {
+    fn new(key: &'a ForeignKey, relation: &'a Arc<RelationDescriptor>) -> Result<Self> {
         let (referenced, table) = (&key.descriptor()?.referenced_columns, table_of(relation)?);
         let fits = |index: &&IndexDescriptor| index.is_temporal_key_over(referenced);
         let index = table.indexes.iter().find(fits).ok_or_else(|| SqlError::internal("a PERIOD without its key"))?;
@@ -168,7 +171,7 @@ impl<'a> ParentRows<'a> {
             };
         }
         if table.column(PARTITION_NUMBER).is_some()
-            && let Some((ordinal, number)) = cx.expressions.row_checks(self.relation)?.generated.first()
+            && let Some((ordinal, number)) = cx.row_checks(self.relation)?.generated.first()
         {
             row[*ordinal] = eval(number, &row, &mut cx.eval())?;
         }
@@ -181,13 +184,11 @@ impl<'a> ParentRows<'a> {
         for part in &self.index.keys[..self.index.keys.len() - 1] {
             value::encode_key(&row[part.ordinal], part.ty, part.descending, part.nulls_first, &mut group)?;
         }
-        let (mut found, mut rest, mut memory) = (Vec::new(), Some(Span::prefix(group)), cx.memory.reservation());
-        while let Some(span) = rest {
-            cx.cancel.go_on().await?;
-            let (columns, direction) = (self.entry.dependency(), Direction::Forward);
-            let page = cx
-                .scan(Scan { span, direction, columns, limit_rows: PERIOD_PAGE_ROWS.get(), limit_bytes: 0, program: None, lock: None })
-                .await?;
+        let (mut found, mut memory) = (Vec::new(), cx.memory.reservation());
+        let (span, columns, direction, limit_rows) =
+            (Span::prefix(group), self.entry.dependency(), Direction::Forward, PERIOD_PAGE_ROWS.get());
+        let mut pages = SpanPages::all([Scan { span, direction, columns, limit_rows, limit_bytes: 0, program: None, lock: None }]);
+        while let Some((_, page)) = pages.next(cx).await? {
             for (key, value) in &page.rows {
                 let mut entry = Vec::with_capacity(self.entry.width);
                 self.entry.read(key, value, &mut entry)?;
@@ -196,7 +197,6 @@ impl<'a> ParentRows<'a> {
                     found.push(Parent { row: self.primary.key_of_values(&entry[1..])?, period: entry.swap_remove(0) });
                 }
             }
-            rest = page.resume;
         }
         Ok(found)
     }

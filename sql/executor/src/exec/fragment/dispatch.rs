@@ -85,7 +85,7 @@ impl Run {
                 () = run.watch_outputs(progress), if !run.holders.is_empty() => {}
             }
         };
-        let waiting = cx.txn.wait_for_leaves(&nodes, Box::pin(work));
+        let waiting = cx.txn.routing().wait_for_leaves(&nodes, Box::pin(work));
         let outcome = cx.cancel.run(monitor::reading(cx.functions.monitor(), waiting)).await.and_then(|outcome| outcome.map_err(kv_error));
         if outcome.is_err() {
             self.release().await;

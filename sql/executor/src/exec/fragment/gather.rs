@@ -95,7 +95,7 @@ impl Gather {
     fn add(&mut self, stage: &Stage<'_>, fragment: Fragment, answer: Option<Answer>, cx: &mut ExecContext<'_>) -> Result<()> {
         match answer {
             Some(Answer { batches, reads, figures, .. }) => {
-                cx.txn.add_leaf_reads(&reads).map_err(kv_error)?;
+                cx.txn.routing().add_leaf_reads(&reads).map_err(kv_error)?;
                 self.statistics.add(fragment.node, &figures, cx);
                 self.memory.grow(batches.iter().map(Bytes::len).sum());
                 self.outputs.extend(batches.into_iter().map(Output::Received));

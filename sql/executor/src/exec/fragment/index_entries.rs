@@ -138,7 +138,7 @@ impl MergedEntries {
             return Ok(false);
         }
         for (number, (output, answer)) in self.outputs.iter_mut().zip(answers).enumerate() {
-            cx.txn.add_leaf_reads(&answer.reads).map_err(kv_error)?;
+            cx.txn.routing().add_leaf_reads(&answer.reads).map_err(kv_error)?;
             self.heads.extend(output.pop()?.map(|(key, value)| Reverse((key, number, value))));
             self.scanned_rows += answer.figures.first().map_or(0, |scan| scan.rows);
             (self.added, self.dropped) = (self.added + answer.entries[0], self.dropped + answer.entries[1]);

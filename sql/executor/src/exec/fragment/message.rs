@@ -85,7 +85,7 @@ pub(super) struct Task {
     pub producers: Vec<Vec<Producer>>,
     pub partition: usize,
     pub destination: Destination,
-    /// `Txn::leaf_state`.
+    /// `Reader::leaf_state`.
     pub leaf: Bytes,
     /// Only if an expression needs it.
     pub session: Option<Arc<SessionView>>,
@@ -150,7 +150,7 @@ pub(super) struct WireSortKey {
 pub(super) struct Answer {
     /// Batches in the spill codec.
     pub batches: Vec<Bytes>,
-    /// `Txn::leaf_reads`.
+    /// `Status::leaf_reads`.
     pub reads: Bytes,
     /// One for each step.
     pub figures: Vec<Figures>,

@@ -25,13 +25,13 @@ pub(super) struct Fragment {
     pub node: NodeId,
     /// The spans of each source.
     pub spans: Vec<Vec<Span>>,
-    /// `Txn::leaf_state`. `None`: the statement runs this fragment itself.
+    /// `Reader::leaf_state`. `None`: the statement runs this fragment itself.
     pub leaf: Option<Bytes>,
 }
 
 /// The cores of a node. Other nodes are taken to have as many as the gateway.
 pub(super) fn cores(cx: &ExecContext<'_>) -> usize {
-    cx.txn.scan_tasks().max(FRAGMENT_CORES_MIN.get())
+    cx.txn.topology().scan_tasks().max(FRAGMENT_CORES_MIN.get())
 }
 
 /// The spans of a scan, by their leaseholders.
@@ -40,7 +40,7 @@ pub(super) struct Division(BTreeMap<NodeId, Vec<Span>>);
 impl Division {
     /// `None`: no fragment can read them.
     pub async fn of(spans: &[Span], cx: &mut ExecContext<'_>) -> Result<Option<Self>> {
-        if spans.len() > SPANS_MAX || cx.txn.leaf_state(&[]).is_none() {
+        if spans.len() > SPANS_MAX || cx.txn.reader(cx.reads.clone()).leaf_state(&[]).is_none() {
             return Ok(None);
         }
         let (gateway, mut by_node) = (cx.kv.node(), BTreeMap::<NodeId, Vec<Span>>::new());
@@ -66,7 +66,7 @@ impl Division {
             let mut of_cores = vec![Vec::new(); cores];
             let pieces_of = |span: &Span| match (is_cut(spans), *node == gateway) {
                 (false, _) => vec![span.clone()],
-                (true, true) => cx.txn.scan_pieces(span, cores),
+                (true, true) => cx.txn.topology().scan_pieces(span, cores),
                 (true, false) => cut(span, cuts.next().unwrap_or_default()),
             };
             spans.iter().flat_map(pieces_of).zip((0..cores).cycle()).for_each(|(piece, core)| of_cores[core].push(piece));
@@ -88,7 +88,7 @@ fn cut(span: &Span, keys: Vec<Bytes>) -> Vec<Span> {
 }
 
 async fn leaseholders(spans: &[Span], cx: &mut ExecContext<'_>) -> Result<Vec<(Span, Option<NodeId>)>> {
-    cx.cancel.run(cx.txn.leaseholders(spans.to_vec())).await?.map_err(kv_error)
+    cx.cancel.run(cx.txn.routing().leaseholders(spans.to_vec())).await?.map_err(kv_error)
 }
 
 /// Whether fragments put another node or another core to work.
@@ -107,7 +107,7 @@ pub(super) async fn fragments(
     let Some(partitioned) = sources.iter().find(|source| source.role == Role::Partitioned) else { return Ok(Vec::new()) };
     let fragment = |(node, own): (NodeId, Vec<Span>), cx: &mut ExecContext<'_>| {
         let spans: Vec<Vec<Span>> = sources.iter().map(|source| spans_of(source, partitioned, &own)).collect();
-        Fragment { node, leaf: cx.txn.leaf_state(&spans.concat()), spans }
+        Fragment { node, leaf: cx.txn.reader(cx.reads.clone()).leaf_state(&spans.concat()), spans }
     };
     Ok(division.shares(cores, cx).await?.into_iter().map(|share| fragment(share, cx)).collect())
 }
@@ -115,7 +115,7 @@ pub(super) async fn fragments(
 /// The fragments of a stage that reads exchanges: one for each partition.
 fn consumers(sources: &[Source<'_>], nodes: &[NodeId], cores: usize, cx: &mut ExecContext<'_>) -> Vec<Fragment> {
     let spans: Vec<Vec<Span>> = sources.iter().map(|source| source.spans.clone()).collect();
-    let (leaf, count) = (cx.txn.leaf_state(&spans.concat()), (nodes.len() * cores).min(PARTITIONS_MAX));
+    let (leaf, count) = (cx.txn.reader(cx.reads.clone()).leaf_state(&spans.concat()), (nodes.len() * cores).min(PARTITIONS_MAX));
     nodes.iter().cycle().take(count).map(|node| Fragment { node: *node, spans: spans.clone(), leaf: leaf.clone() }).collect()
 }
 

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use meridian_clock::{Rng, heavy};
 use meridian_txn::Kv;
-use meridian_txn::api::Isolation;
+use meridian_txn::api::{Isolation, ReadOptions};
 use parking_lot::Mutex;
 use rand::SeedableRng as _;
 use tokio::time::Instant;
@@ -157,6 +157,7 @@ impl FragmentWorker {
             autocommit: false,
             read_only: true,
             pace: Pace::all(Isolation::Serializable),
+            reads: ReadOptions::DEFAULT,
             state: Default::default(),
         };
         self.deliver(pipeline, task.destination, running, &mut cx).await
@@ -183,7 +184,7 @@ impl FragmentWorker {
             }
         };
         cx.cancel.check()?;
-        let answer = Answer { batches, reads: cx.txn.leaf_reads()?, figures: pipeline.figures(), entries };
+        let answer = Answer { batches, reads: cx.txn.status().leaf_reads()?, figures: pipeline.figures(), entries };
         if let Some((number, output)) = output {
             self.outputs.keep(running.id, number, output, std::mem::take(&mut running.figures.lock().rows));
         }

@@ -1,4 +1,4 @@
-//! Loads that write a table's new storage as sorted files (`Txn::ingest`).
+//! Loads that write a table's new storage as sorted files (`BulkWrites::ingest`).
 //!
 //! ```text
 //!   first rows ──▶ held until the load is known to be large ──▶ new storage? ──▶ sorted for each index ──▶ ingested
@@ -9,7 +9,7 @@ mod index_entries;
 mod sorted_load;
 
 use meridian_storage::mvcc::Direction;
-use meridian_txn::api::{Columns, LoadTarget, Scan};
+use meridian_txn::api::{Columns, LoadTarget, Scan, Validation};
 
 pub(super) use self::sorted_load::SortedLoad;
 use super::context::{ExecContext, ExecState, table_of};
@@ -66,11 +66,8 @@ pub(super) async fn may_get_storage(relation: &RelationDescriptor, cx: &mut Exec
     }
     let (table, direction) = (table_of(relation)?, Direction::Forward);
     let first_row = |span| Scan { span, direction, columns: Columns::Existence, limit_rows: 1, limit_bytes: 0, program: None, lock: None };
-    let statement = cx.txn.statement_state();
-    cx.txn.glance(true);
-    let pages = cx.scan_many(index_spans(table, &table.primary).into_iter().map(first_row).collect()).await;
-    cx.txn.resume_statement(statement);
-    Ok(pages?.iter().all(|page| page.rows.is_empty() && page.resume.is_none()))
+    let pages = cx.validating(Validation::Never).scan_many(index_spans(table, &table.primary).into_iter().map(first_row).collect()).await?;
+    Ok(pages.iter().all(|page| page.rows.is_empty() && page.resume.is_none()))
 }
 
 /// Has the statement pause for new storage. `false`: it has done so already.

@@ -37,7 +37,7 @@ pub(in crate::exec) struct SortedLoad {
 
 impl SortedLoad {
     pub async fn begin(writer: &TableWriter, target: &LoadTarget, cx: &mut ExecContext<'_>) -> Result<Self> {
-        cx.cancel.run(cx.txn.begin_ingest(target)).await?.map_err(kv_error)?;
+        cx.cancel.run(cx.txn.bulk_writes().begin_ingest(target)).await?.map_err(kv_error)?;
         place(writer, &target.prefix, cx).await?;
         // Chunks lie where their rows do.
         let layouts = writer.layouts.iter().chain(writer.layouts.first());
@@ -65,7 +65,7 @@ impl SortedLoad {
         }
         for index in &mut self.indexes {
             if index.is_full() {
-                cx.cancel.run(cx.txn.ingest(&self.prefix, index.take_ascending()?)).await?.map_err(kv_error)?;
+                cx.cancel.run(cx.txn.bulk_writes().ingest(&self.prefix, index.take_ascending()?)).await?.map_err(kv_error)?;
             }
         }
         Ok(())
@@ -103,12 +103,12 @@ impl SortedLoad {
                 if first.is_none() {
                     recent.truncate(RECENT_BATCHES - 1);
                     recent.push_front(batch.clone());
-                    cx.cancel.run(cx.txn.ingest(&self.prefix, batch.entries)).await?.map_err(kv_error)?;
+                    cx.cancel.run(cx.txn.bulk_writes().ingest(&self.prefix, batch.entries)).await?.map_err(kv_error)?;
                 }
             }
         }
         if first.is_none() {
-            cx.cancel.run(cx.txn.finish_ingest(&self.prefix)).await?.map_err(kv_error)?;
+            cx.cancel.run(cx.txn.bulk_writes().finish_ingest(&self.prefix)).await?.map_err(kv_error)?;
         }
         Ok(first)
     }
@@ -117,7 +117,7 @@ impl SortedLoad {
 /// Stores the span configurations of the table's new storage ahead of the commit, so that its files need not move afterwards. Confined ranges
 /// are in place already. For the others this only saves work, so the load goes on if it fails.
 async fn place(writer: &TableWriter, prefix: &Key, cx: &mut ExecContext<'_>) -> Result<()> {
-    let is_new = |start: &Vec<u8>| start.starts_with(prefix) && matches!(cx.txn.own_write(&span_config_key(start)), Some(Some(_)));
+    let is_new = |start: &Vec<u8>| start.starts_with(prefix) && matches!(cx.txn.status().own_write(&span_config_key(start)), Some(Some(_)));
     let configs = of_relation(&cx.catalog, writer.relation.id).into_iter().filter(|(start, _)| is_new(start));
     let configs: Vec<_> = configs.map(|(start, config)| (Key::from(start), config)).collect();
     if !configs.is_empty() {

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use meridian_clock::controls::Control;
 use meridian_storage::Key;
 use meridian_storage::row::{ColumnValue, Reference, RowReader, RowWriter};
-use meridian_txn::Txn;
-use meridian_txn::api::{Columns, Get, Got, Locking};
+use meridian_txn::api::{Columns, Get, Got, Locking, ReadOptions};
+use meridian_txn::{KvRead as _, Txn};
 use sha2::{Digest as _, Sha256};
 
 use crate::cancel::CancelToken;
@@ -93,15 +93,6 @@ fn append(value: &mut Vec<u8>, chunk: &[u8], reference: Reference) -> Option<()>
 
 /// Reads values, in order. `None`: a chunk of that value is missing. The transaction depends on the references in the rows, and not on these reads.
 pub(crate) async fn read(values: &[Stored], lock: Option<Locking>, txn: &mut Txn, cancel: &CancelToken) -> Result<Vec<Option<Vec<u8>>>> {
-    let statement = txn.statement_state();
-    txn.glance(true);
-    txn.insist(false);
-    let outcome = read_chunks(values, lock, txn, cancel).await;
-    txn.resume_statement(statement);
-    outcome
-}
-
-async fn read_chunks(values: &[Stored], lock: Option<Locking>, txn: &mut Txn, cancel: &CancelToken) -> Result<Vec<Option<Vec<u8>>>> {
     let length = |at: usize| values[at].reference.length as usize;
     let mut found: Vec<_> = (0..values.len()).map(|at| (length(at) <= VALUE_BYTES_MAX).then(Vec::new)).collect();
     let chunks: Vec<(usize, u32)> = (0..values.len()).flat_map(|at| (0..count(values[at].reference)).map(move |n| (at, n))).collect();
@@ -119,7 +110,8 @@ async fn read_chunks(values: &[Stored], lock: Option<Locking>, txn: &mut Txn, ca
         if gets.is_empty() {
             return Ok(found);
         }
-        let answers = cancel.run(txn.get(gets)).await?.or_else(|error| cancel.check().and(Err(kv_error(error))))?;
+        let answers =
+            cancel.run(txn.reader(ReadOptions::UNVALIDATED).get(gets)).await?.or_else(|error| cancel.check().and(Err(kv_error(error))))?;
         for (at, got) in owners.into_iter().zip(answers) {
             let (Some(mut value), Got::Value(Some(chunk))) = (found[at].take(), got) else { continue };
             value.reserve_exact(length(at) - value.len());

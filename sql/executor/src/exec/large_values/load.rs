@@ -132,7 +132,7 @@ impl ExecContext<'_> {
     async fn read_values(&mut self, stored: &[Stored], is_locked: bool) -> Result<Vec<Vec<u8>>> {
         let mut values = Vec::with_capacity(stored.len());
         for (value, mut found) in stored.iter().zip(chunks::read(stored, None, self.txn, &self.cancel).await?) {
-            if found.is_none() && is_locked && !self.txn.has_guessed() {
+            if found.is_none() && is_locked && !self.txn.status().has_optimistic_reads() {
                 found = self.read_newest(value).await?;
             }
             match found {
@@ -145,24 +145,24 @@ impl ExecContext<'_> {
 
     /// Reads the newest chunks of a value whose row is locked.
     async fn read_newest(&mut self, value: &Stored) -> Result<Option<Vec<u8>>> {
-        let of_row = self.txn.lock_strength(&value.row).unwrap_or(LockStrength::Share);
+        let of_row = self.txn.status().lock_strength(&value.row).unwrap_or(LockStrength::Share);
         let lock = Locking { strength: of_row.max(LockStrength::Share), wait: self.lock_wait(LockWait::Block(None)) };
         let found = chunks::read(std::slice::from_ref(value), Some(lock), self.txn, &self.cancel).await?.pop().flatten();
         // Other transactions may still change the value.
         if of_row == LockStrength::KeyShare {
             let keys = (0..chunks::count(value.reference)).map(|number| chunks::key(&value.row, value.column, number));
             let keys: Vec<Key> = keys.collect::<Result<_>>()?;
-            self.txn.unlock(&keys).await;
+            self.txn.row_locks().unlock(&keys).await;
         }
         Ok(found)
     }
 
     /// A retry error if the row can have changed since it was read. Otherwise the data is damaged.
     async fn explain_missing(&mut self, value: &Stored, is_locked: bool) -> Result<SqlError> {
-        let is_stable = if self.txn.has_guessed() {
+        let is_stable = if self.txn.status().has_optimistic_reads() {
             false
         } else if is_locked {
-            self.txn.lock_strength(&value.row) != Some(LockStrength::KeyShare)
+            self.txn.status().lock_strength(&value.row) != Some(LockStrength::KeyShare)
         } else {
             match self.get_one(&Get { key: value.row.clone(), columns: Columns::All, lock: None }).await? {
                 Got::Value(Some(row)) => references(&row)?.contains(&(value.column, value.reference)),

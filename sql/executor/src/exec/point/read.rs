@@ -96,12 +96,8 @@ impl PointRead {
         {
             return Ok(None);
         }
-        let prefetches = crate::exec::scan::row_prefetch::begin(&self.access, [&get.key], cx);
-        let got = cx.get_one(&get).await;
-        if prefetches {
-            cx.txn.prefetch_rows(None);
-        }
-        let Got::Value(Some(mut value)) = got? else { return Ok(None) };
+        let row_mapping = crate::exec::scan::row_prefetch::mapping(&self.access, [&get.key], cx);
+        let Got::Value(Some(mut value)) = cx.prefetching(row_mapping).get_one(&get).await? else { return Ok(None) };
         if lock.is_some() && may_be_written_later(cx) && !Box::pin(written_later(vec![get.key.clone()], cx)).await?.is_empty() {
             return Ok(None);
         }

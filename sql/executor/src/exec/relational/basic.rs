@@ -385,12 +385,12 @@ impl Instrumented {
         if !self.started {
             self.others = cx.memory.used() as u64;
         }
-        Begun { txn: cx.txn.stats(), at: Instant::now(), written: cx.spill.written() }
+        Begun { txn: cx.txn.status().stats(), at: Instant::now(), written: cx.spill.written() }
     }
 
     /// Notes what a call has cost, and how many rows it gave.
     fn end(&mut self, plan: &Plan, begun: &Begun, rows: usize, reads: DiskReads, cx: &mut ExecContext<'_>) {
-        let after = cx.txn.stats();
+        let after = cx.txn.status().stats();
         let first = !std::mem::replace(&mut self.started, true);
         let (memory, spilled) = ((cx.memory.used() as u64).saturating_sub(self.others), cx.spill.written().saturating_sub(begun.written));
         let id = cx.state.aliases.get(&node_id(plan)).copied().unwrap_or(node_id(plan));

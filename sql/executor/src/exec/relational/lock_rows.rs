@@ -19,7 +19,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use meridian_clock::thresholds::FIRST_STEP_ROWS;
 use meridian_storage::Key;
-use meridian_txn::api::{Columns, Get, Got, Isolation, KvError, LockWait, Locking, RetryCause};
+use meridian_txn::api::{Columns, Get, Got, Isolation, KvError, LockWait, Locking, RetryCause, Validation};
 use rustc_hash::FxHashSet;
 
 use super::basic::mismatch;
@@ -307,7 +307,7 @@ async fn lock_targets(
             Got::Value(Some(_)) => {}
             Got::Value(None) | Got::Skipped => keep[at] = false,
         }
-        if table.lock.wait != LockWait::SkipLocked && cx.txn.is_newer_than_snapshot(&key) {
+        if table.lock.wait != LockWait::SkipLocked && cx.txn.status().is_newer_than_snapshot(&key) {
             changed.push((at, key));
         }
     }
@@ -396,16 +396,15 @@ impl Operator for LockRows {
         };
         // A worker that takes one free row from a queue does not depend on the rows that it skips, but on what subqueries in its conditions read.
         let skips = !below && targets.iter().all(|t| t.lock.wait == LockWait::SkipLocked);
-        let glances = skips && (alone || reads_one_parent(input, targets)) && !asks(input);
+        let is_queue = skips && (alone || reads_one_parent(input, targets)) && !asks(input);
+        let validation = if is_queue { Validation::Never } else { cx.reads.validation.max(Validation::ByIsolation) };
         loop {
             if self.next == self.read.len {
                 // A scan reads a little ahead; a sort reads everything anyway.
                 let is_paced = below || alone && matches!(input.node, Node::Scan(_)) || has_volatile_filter(input);
                 let wanted = if is_paced { asked.wanted } else { u64::MAX };
                 cx.pace = Pace { wanted, locked_above: alone && !below, ..asked };
-                cx.txn.glance(glances);
-                let read = self.input.next(input, cx).await;
-                cx.txn.glance(false);
+                let read = self.input.next(input, &mut cx.validating(validation)).await;
                 cx.pace = asked;
                 let Some(batch) = read? else { return Ok(None) };
                 if below && !batch.is_empty() {

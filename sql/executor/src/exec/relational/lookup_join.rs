@@ -25,6 +25,7 @@ use crate::exec::context::ExecContext;
 use crate::exec::fk::region_key::only_region;
 use crate::exec::scan::layout::EntryReader;
 use crate::exec::scan::ranges::{self, Stretch};
+use crate::exec::scan::span_pages::SpanPages;
 use crate::exec::scan::{Access, get_rows, primary_keys, row_prefetch};
 use crate::exec::{Columnar, Operator, walk};
 use crate::plan::node::{JoinKind, Node, Plan, Scan};
@@ -162,8 +163,8 @@ impl LookupJoin {
         }
         let lock = scan.lock.map(|l| Locking { strength: l.strength, wait: cx.lock_wait(l.wait) });
         let of_first_row = asked.stretches.iter().take(scan.ranges.len()).chain(elsewhere.first().and_then(|(_, others)| others.first()));
-        let prefetches = lock.is_none() && row_prefetch::begin(access, of_first_row.map(Stretch::start), cx);
-        let mut entries = read_stretches(access, &asked.stretches, most, lock, None, cx).await?;
+        let row_mapping = if lock.is_none() { row_prefetch::mapping(access, of_first_row.map(Stretch::start), cx) } else { None };
+        let mut entries = read_stretches(access, &asked.stretches, most, lock, None, &mut cx.prefetching(row_mapping.clone())).await?;
         if !elsewhere.is_empty() {
             let there: FxHashSet<usize> = entries.iter().map(|(number, ..)| *number).collect();
             let first = asked.stretches.len();
@@ -173,11 +174,9 @@ impl LookupJoin {
                     wanted[row].extend(stretches.into_iter().map(|stretch| asked.number(stretch)));
                 }
             }
-            let more = read_stretches(access, &asked.stretches[first..], most, lock, Some(missing), cx).await?;
+            let more =
+                read_stretches(access, &asked.stretches[first..], most, lock, Some(missing), &mut cx.prefetching(row_mapping)).await?;
             entries.extend(more.into_iter().map(|(number, key, value)| (first + number, key, value)));
-        }
-        if prefetches {
-            cx.txn.prefetch_rows(None);
         }
         crate::exec::monitor::count_scan(scan, left.len, entries.len(), cx);
         self.looked_up += (left.len + if scan.fetch_primary { entries.len() } else { 0 }) as u64;
@@ -260,43 +259,21 @@ async fn read_stretches(
     }
     // 0: all.
     let (most, direction) = most.unwrap_or((0, Direction::Forward));
-    let mut left: Vec<(usize, meridian_storage::Span, u64)> = stretches
-        .iter()
-        .enumerate()
-        .filter_map(|(number, stretch)| match stretch {
-            Stretch::Span(span) => Some((number, span.clone(), most)),
-            Stretch::Point(_) => None,
-        })
-        .collect();
+    let mut pages = SpanPages::firsts(stretches.iter().enumerate().filter_map(|(number, stretch)| {
+        let Stretch::Span(span) = stretch else { return None };
+        let (span, columns) = (span.clone(), columns.clone());
+        Some((number, meridian_txn::api::Scan { span, direction, columns, limit_rows: most, limit_bytes: 0, program: None, lock }))
+    }));
     let mut memory = cx.memory.reservation();
-    while !left.is_empty() {
-        let scans = left
-            .iter()
-            .map(|(_, span, wanted)| meridian_txn::api::Scan {
-                span: span.clone(),
-                direction,
-                columns: columns.clone(),
-                limit_rows: *wanted,
-                limit_bytes: 0,
-                program: None,
-                lock,
-            })
-            .collect();
+    loop {
         cx.state.written.large.defers = true;
-        let pages = cx.scan_many(scans).await;
+        let next = pages.next(cx).await;
         cx.state.written.large.defers = false;
-        let mut rest = Vec::new();
-        for ((number, _, wanted), page) in left.into_iter().zip(pages?) {
-            let wanted = wanted.saturating_sub(page.rows.len() as u64);
-            for (key, value) in page.rows {
-                memory.require(key.len() + value.len() + 64, "A lookup join's batch")?;
-                entries.push((number, key, value));
-            }
-            if let Some(resume) = page.resume.filter(|_| most == 0 || wanted > 0) {
-                rest.push((number, resume, wanted));
-            }
+        let Some((number, page)) = next? else { break };
+        for (key, value) in page.rows {
+            memory.require(key.len() + value.len() + 64, "A lookup join's batch")?;
+            entries.push((number, key, value));
         }
-        left = rest;
     }
     Ok(entries)
 }

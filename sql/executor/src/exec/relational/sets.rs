@@ -34,7 +34,7 @@ async fn call_set(
     match function.body {
         FunctionBody::Set { .. } if reads_slot_changes(function) => {
             // A transaction that began again at another node would find the slot moved.
-            cx.txn.probe_leaseholder(false);
+            cx.txn.routing().probe_leaseholder(false);
             let cancel = cx.cancel.clone();
             cancel.run(cx.functions.call_set(function, args, cx.session.clone(), emit)).await?
         }

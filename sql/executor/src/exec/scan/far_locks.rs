@@ -1,6 +1,6 @@
 //! A scan that locks rows takes a trip for each span in another region. Here one round finds the rows of all spans, and a second one locks them by key.
 
-use meridian_clock::thresholds::BATCHED_SPANS;
+use meridian_clock::thresholds::{BATCHED_SPANS, PAGE_WRITE_ROWS};
 use meridian_storage::Span;
 use meridian_storage::mvcc::Direction;
 use meridian_txn::api::{Columns, Scan as KvScan};
@@ -28,11 +28,12 @@ pub(in crate::exec) fn listing(span: Span, columns: Columns) -> KvScan {
     }
 }
 
-/// Whether a scan locks every row of so many far spans that two rounds are fewer.
-pub(super) fn saves_trips(scan: &Scan, access: &Access, stretches: &[Stretch], cx: &ExecContext<'_>) -> bool {
+/// Whether a scan locks every row of so many far spans that two rounds are fewer. A large `estimate` of rows is left to page writes.
+pub(super) fn saves_trips(scan: &Scan, estimate: f64, access: &Access, stretches: &[Stretch], cx: &ExecContext<'_>) -> bool {
     let locks_all = scan.lock.is_some() && scan.filter.is_none() && scan.limit.is_none() && !cx.pace.locked_above;
-    let mut far = stretches.iter().filter(|stretch| matches!(stretch, Stretch::Span(_)) && cx.txn.is_in_other_region(stretch.start()));
-    locks_all && access.layout.primary && stretches.len() > 2 && far.nth(2).is_some()
+    let mut far =
+        stretches.iter().filter(|stretch| matches!(stretch, Stretch::Span(_)) && cx.txn.topology().is_in_other_region(stretch.start()));
+    locks_all && estimate < PAGE_WRITE_ROWS.get() as f64 && access.layout.primary && stretches.len() > 2 && far.nth(2).is_some()
 }
 
 /// The same rows, with each short span replaced by the keys in it. After `BATCHED_SPANS` spans the rest stays as it is.

@@ -21,7 +21,7 @@ pub(super) async fn check_points(keys: &[Key], got: &[Got], searched: bool, cx: 
         return Ok(());
     }
     // The statement's other reads do not see a row that was inserted after the snapshot.
-    let is_newer = |(key, got): &(&Key, &Got)| matches!(got, Got::Value(Some(_))) && cx.txn.is_newer_than_snapshot(key);
+    let is_newer = |(key, got): &(&Key, &Got)| matches!(got, Got::Value(Some(_))) && cx.txn.status().is_newer_than_snapshot(key);
     let newer: Vec<&Key> = keys.iter().zip(got).filter(is_newer).map(|(key, _)| key).collect();
     let before = cx.get(newer.iter().map(|key| Get { key: (*key).clone(), columns: Columns::Existence, lock: None }).collect()).await?;
     match newer.into_iter().zip(before).find(|(_, before)| *before == Got::Value(None)) {

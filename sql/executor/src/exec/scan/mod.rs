@@ -28,6 +28,7 @@ pub(super) mod program_scan;
 pub mod ranges;
 pub(super) mod row_prefetch;
 mod skip_scan;
+pub(super) mod span_pages;
 mod spread;
 mod terms;
 pub(super) mod unlocked_pages;
@@ -61,6 +62,7 @@ use super::program::{self, ScanProgram};
 use super::relational::limit::count_of;
 use super::{Columnar, setting_order, subquery, walk};
 use crate::error::{Result, SqlError, SqlState};
+use crate::exec::scan::span_pages::SpanPages;
 use crate::plan::expr::Expr;
 use crate::plan::node::{Extent, IndexRange, Node, Plan, Scan};
 use crate::plan::region_key::region_of;
@@ -261,7 +263,7 @@ impl ScanOperator {
             }
             None => stretches_of(scan, &access.layout, cx).await?,
         };
-        if elsewhere.is_empty() && far_locks::saves_trips(scan, &access, &stretches, cx) {
+        if elsewhere.is_empty() && far_locks::saves_trips(scan, estimate, &access, &stretches, cx) {
             (stretches, searched) = (Box::pin(far_locks::as_points(stretches, cx)).await?, true);
         }
         if scan.reverse {
@@ -445,13 +447,9 @@ impl Started {
                 (self.stretches, self.in_other_regions) = (elsewhere.into(), true);
             }
         }
-        let ends = [self.stretches.front(), self.stretches.back()];
-        let prefetches = self.lock.is_none() && row_prefetch::begin(&self.access, ends.into_iter().flatten().map(Stretch::start), cx);
-        let entries = self.read_entries(cx).await;
-        if prefetches {
-            cx.txn.prefetch_rows(None);
-        }
-        entries
+        let starts = || [self.stretches.front(), self.stretches.back()].into_iter().flatten().map(Stretch::start);
+        let row_mapping = if self.lock.is_none() { row_prefetch::mapping(&self.access, starts(), cx) } else { None };
+        self.read_entries(&mut cx.prefetching(row_mapping)).await
     }
 
     async fn read_entries(&mut self, cx: &mut ExecContext<'_>) -> Result<Option<Vec<(Key, Bytes)>>> {
@@ -487,7 +485,7 @@ impl Started {
         if self.has_long_stretch || self.stretches.len() < 2 || self.lock.is_some() && self.access.primary.is_none() {
             return 0;
         }
-        self.stretches.iter().take(BATCHED_SPANS.get()).take_while(|stretch| cx.txn.is_in_other_region(stretch.start())).count()
+        self.stretches.iter().take(BATCHED_SPANS.get()).take_while(|stretch| cx.txn.topology().is_in_other_region(stretch.start())).count()
     }
 
     async fn points(&mut self, cx: &mut ExecContext<'_>) -> Result<Vec<(Key, Bytes)>> {
@@ -514,7 +512,7 @@ impl Started {
             }
             waiting => {
                 let goes_on = waiting.is_some() && !self.elsewhere.is_empty();
-                let is_new: Vec<bool> = keys.iter().filter(|_| goes_on).map(|key| cx.txn.lock_strength(key).is_none()).collect();
+                let is_new: Vec<bool> = keys.iter().filter(|_| goes_on).map(|key| cx.txn.status().lock_strength(key).is_none()).collect();
                 let gets = keys.iter().map(|key| Get { key: key.clone(), columns: columns.clone(), lock }).collect();
                 let got = global_parents::get(self.global_parent.filter(|_| lock.is_some()), gets, cx).await?;
                 let absent = keys.iter().zip(&got).zip(is_new).filter(|((_, got), is_new)| *is_new && **got == Got::Value(None));
@@ -567,14 +565,14 @@ impl Started {
         let of_snapshot = self.lock.is_some()
             && (self.searched || self.may_skip_regions || cx.state.several_reads || matches!(stretch, Stretch::Span(_)));
         let scan = self.scan_of(stretch);
-        let trips = self.fills_far_pages.then(|| cx.txn.stats().trips.regions);
+        let trips = self.fills_far_pages.then(|| cx.txn.status().stats().trips.regions);
         let page = match self.global_parent.filter(|_| scan.lock.is_some()) {
             Some(writer) => Box::pin(writer.scan(scan, of_snapshot, cx)).await?,
             None if of_snapshot => cx.scan_snapshot_rows(scan).await?,
             None => cx.scan(scan).await?,
         };
         if let Some(resume) = page.resume {
-            if trips.is_some_and(|before| cx.txn.stats().trips.regions > before) {
+            if trips.is_some_and(|before| cx.txn.status().stats().trips.regions > before) {
                 (self.page_rows, self.page_bytes) = (0, (2 * self.page_bytes).clamp(FAR_PAGE_BYTES_MIN, FAR_PAGE_BYTES_MAX));
             }
             self.stretches.push_front(Stretch::Span(resume));
@@ -587,9 +585,9 @@ impl Started {
 
     /// A page of each stretch.
     async fn pages(&mut self, cx: &mut ExecContext<'_>) -> Result<Vec<(Key, Bytes)>> {
-        let scans = std::mem::take(&mut self.stretches).into_iter().map(|stretch| self.scan_of(stretch)).collect();
+        let mut pages = SpanPages::first_pages(std::mem::take(&mut self.stretches).into_iter().map(|stretch| self.scan_of(stretch)));
         let mut rows = Vec::new();
-        for page in cx.scan_many(scans).await? {
+        while let Some((_, page)) = pages.next(cx).await? {
             rows.extend(page.rows);
             self.stretches.extend(page.resume.map(Stretch::Span));
             if let Some(handed) = page.handed {
@@ -602,9 +600,9 @@ impl Started {
     /// The next `count` stretches, up to the first that has more than a page.
     async fn pages_in_order(&mut self, count: usize, cx: &mut ExecContext<'_>) -> Result<Vec<(Key, Bytes)>> {
         let mut asked: VecDeque<Stretch> = self.stretches.drain(..count).collect();
-        let scans = asked.iter().map(|stretch| self.scan_of(stretch.clone())).collect();
+        let mut pages = SpanPages::first_pages(asked.iter().map(|stretch| self.scan_of(stretch.clone())));
         let mut rows = Vec::new();
-        for page in cx.scan_many(scans).await? {
+        while let Some((_, page)) = pages.next(cx).await? {
             rows.extend(page.rows);
             asked.pop_front();
             self.handed.extend(page.handed.map(program::taken).transpose()?.into_iter().flatten());
@@ -688,7 +686,7 @@ impl Started {
                         Some(row) if self.lock.is_none() || self.within_bounds(&row[width..])? => Some(row),
                         _ => None,
                     };
-                    if follows && !(by_unique_key && row.is_some()) && cx.txn.is_newer_than_snapshot(&key) {
+                    if follows && !(by_unique_key && row.is_some()) && cx.txn.status().is_newer_than_snapshot(&key) {
                         changed.push(key);
                     }
                     if let Some(row) = row {

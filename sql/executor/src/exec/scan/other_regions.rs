@@ -1,5 +1,5 @@
 //! Reads by key in a `REGIONAL BY ROW` table, for rows that are not in the gateway's region. They return once they have
-//! found all rows (`Txn::get_at_most`).
+//! found all rows (`Reader::get_at_most`).
 //!
 //! Such a row has one possible key in each region, and every session locks the key in its own region first. A session that waited while it held an absent
 //! key would deadlock with a session of another region, or with the writer that moves the row there. So it releases absent keys before it waits: all of
@@ -31,11 +31,12 @@ impl Lookup<'_> {
     /// and read again. Once all rows are found, a busy absent key is answered with `Got::Skipped`.
     pub async fn lock(&self, keys: Vec<Key>, held: &mut Vec<Key>, cx: &mut ExecContext<'_>) -> Result<(Vec<Key>, Vec<Got>)> {
         // A nearby replica answers only requests that would wait, and no lock is taken then.
-        if keys.iter().all(|key| cx.txn.would_guess(key)) {
+        if keys.iter().all(|key| cx.reads_optimistically(key)) {
             let got = cx.get(gets(&keys, self.columns, Some(self.lock))).await?;
             return Ok((keys, got));
         }
-        let releasable: BTreeSet<Key> = keys.iter().filter(|key| cx.txn.lock_strength(key).is_none()).chain(&*held).cloned().collect();
+        let releasable: BTreeSet<Key> =
+            keys.iter().filter(|key| cx.txn.status().lock_strength(key).is_none()).chain(&*held).cloned().collect();
         let mut got: BTreeMap<Key, Got> = held.drain(..).map(|key| (key, Got::Value(None))).collect();
         got.extend(keys.into_iter().map(|key| (key, Got::Skipped)));
         let mut has_changed = false;
@@ -47,11 +48,11 @@ impl Lookup<'_> {
             let existing = busy.iter().zip(&seen).find(|(_, seen)| is_row(seen)).map(|(key, _)| key);
             let mut absent: Vec<Key> = releasable.iter().filter(|key| got.get(*key) == Some(&Got::Value(None))).cloned().collect();
             // A row that has just moved is in the snapshot only under its old key.
-            has_changed |= absent.iter().any(|key| cx.txn.is_newer_than_snapshot(key));
+            has_changed |= absent.iter().any(|key| cx.txn.status().is_newer_than_snapshot(key));
             let is_ordered = waits >= UNORDERED_WAITS || (existing.is_none() && !has_changed);
             let awaited = existing.filter(|_| !is_ordered).unwrap_or(first).clone();
             absent.retain(|key| !is_ordered || *key > awaited);
-            cx.txn.unlock(&absent).await;
+            cx.txn.row_locks().unlock(&absent).await;
             got.extend(absent.into_iter().map(|key| (key, Got::Skipped)));
             self.read(vec![awaited], self.lock.wait, &mut got, cx).await?;
             if self.has_all(&got) {

@@ -52,14 +52,14 @@ pub(crate) struct Pieces {
 impl Pieces {
     /// Cuts a span of a table with `rows` rows, which may be grouped where they are read. `None`: the span is to be read in one piece.
     pub fn new(span: &Span, rows: u64, are_grouped: bool, cx: &ExecContext<'_>) -> Option<Pieces> {
-        let tasks = cx.txn.scan_tasks();
+        let tasks = cx.txn.topology().scan_tasks();
         if tasks < 2 {
             return None;
         }
         let pieces = rows.div_ceil(if are_grouped { GROUPED_PIECE_ROWS.get() } else { SCAN_PIECE_ROWS.get() }).min(256) as usize;
         // So that none of the tasks is idle at the end.
         let pieces = pieces.next_multiple_of(tasks);
-        let queue: VecDeque<Piece> = cx.txn.scan_pieces(span, pieces).into_iter().map(Piece::Left).collect();
+        let queue: VecDeque<Piece> = cx.txn.topology().scan_pieces(span, pieces).into_iter().map(Piece::Left).collect();
         (queue.len() > 1).then_some(Pieces { tasks, queue })
     }
 
@@ -70,7 +70,7 @@ impl Pieces {
 
     /// The buckets of a co-located index. `None`: they are to be read one by one.
     pub(crate) fn of_buckets(stretches: &[Stretch], cx: &ExecContext<'_>) -> Option<Pieces> {
-        let tasks = cx.txn.scan_tasks();
+        let tasks = cx.txn.topology().scan_tasks();
         (tasks > 1).then(|| Pieces { tasks, ..Pieces::of_ranges(stretches) })
     }
 

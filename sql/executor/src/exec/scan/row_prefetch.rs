@@ -1,4 +1,4 @@
-//! Lets another region send rows along with the index entries that refer to them, which saves the second trip (`Txn::prefetch_rows`).
+//! Lets another region send rows along with the index entries that refer to them, which saves the second trip.
 
 use bytes::Bytes;
 use meridian_storage::Key;
@@ -20,12 +20,11 @@ struct Mapping {
     shards: Option<Shards>,
 }
 
-/// Starts prefetching, if a scan without locks fetches rows, and the `keys` that it reads next lead to another region.
-/// If it returns `true`, the caller ends that with `Txn::prefetch_rows(None)`.
-pub(in crate::exec) fn begin<'k>(access: &Access, keys: impl IntoIterator<Item = &'k Key>, cx: &mut ExecContext<'_>) -> bool {
-    let Some((primary, _)) = &access.primary else { return false };
-    if !crate::exec::fk::regional::has_regions(cx) || !keys.into_iter().any(|key| cx.txn.is_in_other_region(key)) {
-        return false;
+/// The `ReadOptions::row_mapping` of a scan without locks, if it fetches rows, and the `keys` that it reads next lead to another region.
+pub(in crate::exec) fn mapping<'k>(access: &Access, keys: impl IntoIterator<Item = &'k Key>, cx: &ExecContext<'_>) -> Option<Bytes> {
+    let (primary, _) = access.primary.as_ref()?;
+    if !crate::exec::fk::regional::has_regions(cx) || !keys.into_iter().any(|key| cx.txn.topology().is_in_other_region(key)) {
+        return None;
     }
     let buckets = primary.buckets.map(|buckets| (buckets.database, buckets.count, buckets.regions));
     let mapping = Mapping {
@@ -35,8 +34,7 @@ pub(in crate::exec) fn begin<'k>(access: &Access, keys: impl IntoIterator<Item =
         buckets,
         shards: primary.shards,
     };
-    cx.txn.prefetch_rows(postcard::to_stdvec(&mapping).ok().map(Bytes::from));
-    true
+    postcard::to_stdvec(&mapping).ok().map(Bytes::from)
 }
 
 /// See `ProgramEvaluator::row_keys`.

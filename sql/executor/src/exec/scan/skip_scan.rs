@@ -18,6 +18,7 @@ use super::ranges::{self, Stretch};
 use super::{BATCHED_SPANS, Started};
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::context::ExecContext;
+use crate::exec::scan::span_pages::SpanPages;
 use crate::exec::value;
 use crate::plan::node::IndexRange;
 
@@ -28,18 +29,11 @@ impl Started {
     /// The first `most` rows of each of the next stretches.
     pub(super) async fn tops(&mut self, most: u64, cx: &mut ExecContext<'_>) -> Result<Vec<(Key, Bytes)>> {
         let count = self.stretches.len().min(BATCHED_SPANS.get());
-        let mut open: Vec<(Stretch, u64)> = self.stretches.drain(..count).map(|stretch| (stretch, most)).filter(|_| most > 0).collect();
+        let asked: Vec<Stretch> = self.stretches.drain(..count).filter(|_| most > 0).collect();
+        let mut pages = SpanPages::firsts(asked.into_iter().map(|stretch| Scan { limit_rows: most, ..self.scan_of(stretch) }).enumerate());
         let mut rows = Vec::new();
-        while !open.is_empty() {
-            let scans = open.iter().map(|(stretch, left)| Scan { limit_rows: *left, ..self.scan_of(stretch.clone()) }).collect();
-            let pages = cx.scan_many(scans).await?;
-            let mut rest = Vec::new();
-            for ((_, left), page) in open.into_iter().zip(pages) {
-                let left = left.saturating_sub(page.rows.len() as u64);
-                rows.extend(page.rows);
-                rest.extend(page.resume.filter(|_| left > 0).map(|span| (Stretch::Span(span), left)));
-            }
-            open = rest;
+        while let Some((_, page)) = pages.next(cx).await? {
+            rows.extend(page.rows);
         }
         Ok(rows)
     }
@@ -95,14 +89,8 @@ pub(super) async fn under(layout: &IndexLayout, ranges: &[IndexRange], values: u
             program: None,
             lock: None,
         };
-        let page = cx.scan(first).await?;
-        let Some((key, _)) = page.rows.first() else {
-            match page.resume {
-                Some(resume) => rest = resume,
-                None => return Ok(stretches),
-            }
-            continue;
-        };
+        let pages = cx.scan_firsts(vec![first]).await?;
+        let Some((key, _)) = pages.first().and_then(|page| page.rows.first()) else { return Ok(stretches) };
         behind.prefix = key[..layout.leading(key, 1)?].to_vec();
         for range in ranges {
             ranges::stretches(&behind, range, &[], &mut cx.eval(), &mut stretches)?;

@@ -15,8 +15,8 @@ pub(crate) const PARTS_AT_ONCE: usize = 128;
 /// Whether another node leads some of these stretches, and it may take more than one request to read them. Points without a program are one request anyway.
 pub(crate) fn is_worth_it(stretches: &[Stretch], has_program: bool, cx: &ExecContext<'_>) -> bool {
     let is_far = |stretch: &Stretch| match stretch {
-        Stretch::Span(span) => cx.txn.is_elsewhere(span),
-        Stretch::Point(key) => has_program && stretches.len() > 1 && cx.txn.is_elsewhere(&Span::point(key.clone())),
+        Stretch::Span(span) => cx.txn.topology().is_elsewhere(span),
+        Stretch::Point(key) => has_program && stretches.len() > 1 && cx.txn.topology().is_elsewhere(&Span::point(key.clone())),
     };
     stretches.iter().any(is_far)
 }

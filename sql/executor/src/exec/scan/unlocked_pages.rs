@@ -50,7 +50,7 @@ impl Started {
     /// Whether the stretches are all that is left, and are read in order from the primary index.
     fn is_plain_primary_scan(&self) -> bool {
         let has_other_sources = self.merge.is_some() || self.nearest.is_some() || self.pieces.is_some() || !self.elsewhere.is_empty();
-        let has_rules = self.searched || self.may_skip_regions || self.global_parent.is_some() || self.later.is_some();
+        let has_rules = self.may_skip_regions || self.global_parent.is_some() || self.later.is_some();
         let is_whole = matches!(self.part, Part::Whole) && self.left.is_none() && self.direction == Direction::Forward;
         let has_rows = !self.handed.is_empty() || !self.unfetched.is_empty();
         self.access.layout.primary && is_whole && !has_other_sources && !has_rules && !has_rows

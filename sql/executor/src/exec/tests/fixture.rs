@@ -5,7 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use meridian_clock::{Clock, Entropy, Rng, SimulatedClock, TaskGroup};
 use meridian_storage::memory::MemoryEngine;
-use meridian_txn::api::{Isolation, TxnOptions};
+use meridian_txn::api::{Isolation, ReadOptions, TxnOptions};
 use meridian_txn::{Kv, Txn, solo};
 
 use crate::catalog::descriptor::*;
@@ -252,6 +252,7 @@ impl Fixture {
             autocommit,
             read_only: false,
             pace: relational::lock_rows::Pace::all(Isolation::Serializable),
+            reads: ReadOptions::DEFAULT,
             state: ExecState::default(),
         };
         let mut rows = Vec::new();

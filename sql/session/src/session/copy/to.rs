@@ -84,7 +84,7 @@ impl Session {
         self.begin_client_statement();
         let txn = self.transaction();
         if commit == Commit::WithStatement && !txn.explicit {
-            txn.kv.only_reads();
+            txn.kv.declare().read_only();
         }
         let mut running = self.running(planned, false);
         let params: Arc<[Datum]> = Arc::from([]);

@@ -307,7 +307,7 @@ impl Session {
     /// Counts for the running statement what the open transaction has waited for since the last call. `ends`: the transaction is over.
     pub(in crate::session) fn collect_waits(&mut self, ends: bool) {
         let Some(txn) = &mut self.txn else { return };
-        let (statistics, trips) = (&mut self.env.functions.statistics, txn.kv.stats().trips.regions);
+        let (statistics, trips) = (&mut self.env.functions.statistics, txn.kv.status().stats().trips.regions);
         statistics.current.region_round_trips += u64::from(trips.saturating_sub(statistics.trips_counted));
         statistics.trips_counted = if ends { 0 } else { trips };
         statistics.current.contention = statistics.current.contention.saturating_add(txn.kv.take_contention_time());

@@ -125,7 +125,7 @@ impl Session {
         let options = BeginOptions { level: Some("serializable"), read_only: Some(false), ..BeginOptions::default() };
         let txn = self.new_transaction(false, &options);
         self.txn = Some(txn);
-        self.transaction().kv.only_reads();
+        self.transaction().kv.declare().read_only();
         let catalog = self.catalog().await?;
         let relation = catalog.relations.get(&table).cloned().ok_or_else(|| SqlError::internal("the table vanished"))?;
         let memory = self.memory_budget();

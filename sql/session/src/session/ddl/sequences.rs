@@ -68,7 +68,7 @@ impl Session {
         let (kv, txn) = (self.db.kv.clone(), self.transaction());
         let (mut states, mut stored) = (Vec::new(), Vec::new());
         for key in counters.keys() {
-            match txn.kv.own_write(&key) {
+            match txn.kv.status().own_write(&key) {
                 Some(own) => states.extend(own.map(|row| CountState::decode(&row)).transpose()?),
                 None => stored.push(standing(&kv, key)),
             }

@@ -68,7 +68,7 @@ impl Session {
     async fn train_beside(&mut self, table: Oid, index: u32) -> Result<Option<Arc<Codebook>>> {
         let options = BeginOptions { level: Some("serializable"), read_only: Some(false), ..BeginOptions::default() };
         self.txn = Some(self.new_transaction(false, &options));
-        self.transaction().kv.only_reads();
+        self.transaction().kv.declare().read_only();
         let codebook = self.train(table, index).await?;
         self.transaction().kv.rollback().await;
         self.finish_transaction(true);

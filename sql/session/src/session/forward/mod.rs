@@ -123,15 +123,15 @@ impl Session {
         let is_first = probe.routine.is_none();
         probe.routine.get_or_insert(routine.id);
         if code.steps.iter().any(|step| matches!(step, Step::End { .. })) {
-            txn.kv.probe_leaseholder(false);
+            txn.kv.routing().probe_leaseholder(false);
         } else if is_first && retries && self.db.pauses.allows(routine.id) {
-            txn.kv.probe_leaseholder(true);
+            txn.kv.routing().probe_leaseholder(true);
         }
     }
 
     /// Whether the present error ends the statement, since that is to run at another node. Neither a handler nor a retry may take it.
     pub(super) fn is_changing_node(&self) -> bool {
-        self.txn.as_ref().is_some_and(|txn| txn.kv.better_gateway().is_some())
+        self.txn.as_ref().is_some_and(|txn| txn.kv.topology().better_gateway().is_some())
             || self.env.functions.proxy.as_ref().is_some_and(|call| call.is_declined())
     }
 
@@ -146,8 +146,8 @@ impl Session {
         let outcome = self.run_here(statement.kind, &mut output).await;
         let probe = self.env.routines.probe.take().unwrap_or_default();
         let node = self.txn.as_mut().and_then(|txn| {
-            txn.kv.probe_leaseholder(false);
-            txn.kv.better_gateway()
+            txn.kv.routing().probe_leaseholder(false);
+            txn.kv.topology().better_gateway()
         });
         let (Err(_), Some(node), Some(routine)) = (&outcome, node, probe.routine) else { return outcome };
         self.restore(&checkpoint).await?;

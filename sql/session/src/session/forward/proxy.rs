@@ -94,7 +94,7 @@ impl ProxyCall {
         if self.is_declined() || !self.may_write && (txn.has_writes() || notifies) {
             return Err(self.decline());
         }
-        let stats = txn.stats();
+        let stats = txn.status().stats();
         self.is_local.store(stats.remote_batches <= stats.local_batches, Ordering::Relaxed);
         self.is_committing.store(true, Ordering::Relaxed);
         Ok(())

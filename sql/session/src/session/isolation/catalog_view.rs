@@ -152,8 +152,8 @@ impl Session {
         let lagged = self.lagged_snapshot();
         let txn = self.transaction();
         match lagged {
-            Some(lagged) => txn.kv.look_at_lagged(lagged),
-            None => txn.kv.look_now(),
+            Some(lagged) => txn.kv.snapshot().retake_lagged(lagged),
+            None => txn.kv.snapshot().retake(),
         }
         // If the snapshot has not moved, the catalog is not looked up again.
         txn.view = CatalogView { shared: txn.view.shared.take(), ..CatalogView::default() };
@@ -202,14 +202,14 @@ impl Session {
             Box::pin(self.choose_stale_snapshot()).await;
         }
         let Some(txn) = &mut self.txn else { return Err(SqlError::internal("no transaction")) };
-        let (store, at, accesses) = (&self.db.catalog, txn.kv.read_timestamp(), txn.kv.accesses());
+        let (store, at, accesses) = (&self.db.catalog, txn.kv.read_timestamp(), txn.kv.status().accesses());
         let shared = match store.current(txn.kv.as_mut()) {
             Some(catalog) => catalog,
             // Boxed: it is rare, and its future is large. A transaction that has written descriptors would read its own.
             None if txn.changes.is_some() => Box::pin(self.cancel.run(store.snapshot_at(at))).await??,
             None => Box::pin(self.cancel.run(store.snapshot(txn.kv.as_mut()))).await??,
         };
-        txn.repeatable_accesses += txn.kv.accesses() - accesses;
+        txn.repeatable_accesses += txn.kv.status().accesses() - accesses;
         if let Some(relation) = txn.view.first_invalid(&shared) {
             return Err(txn.view.changed(relation));
         }
@@ -289,7 +289,7 @@ impl Session {
         Box::pin(self.read_tables_of_portals()).await?;
         let cancel = self.cancel.clone();
         let txn = self.transaction();
-        if txn.view.first_invalid(&newest).is_some() || !cancel.run(txn.kv.try_advance()).await?? {
+        if txn.view.first_invalid(&newest).is_some() || !cancel.run(txn.kv.snapshot().try_advance()).await?? {
             return Ok(false);
         }
         txn.view.present = None;
@@ -355,7 +355,7 @@ impl Session {
         for (catalog, relations, at) in [(newest, kept, now), (shared, changed, at)] {
             let known: Arc<[Known]> = relations.into_iter().filter_map(|relation| catalog.known_relation(relation)).collect();
             if !known.is_empty() {
-                txn.kv.rely_on(&known, catalog.stored.whole(), at);
+                txn.kv.declare().known_values(&known, catalog.stored.whole(), at);
             }
         }
         Ok(())

@@ -75,6 +75,7 @@ impl Session {
             catalog_at: _, view: _,
             // Only the client's transaction commands change these.
             explicit: _, failed: _, isolation: _, level: _, deferrable: _, start_micros: _, in_the_past: _, staleness: _, only_planned: _,
+            reads_optimistically: _,
             // Set for one statement.
             ddl: _, portal_snapshot: _, portal_follows_settings: _,
             // An estimate for ANALYZE.

@@ -149,7 +149,7 @@ impl Session {
     pub(in crate::session) fn begin_client_statement(&mut self) {
         let takes_snapshot = self.transaction().isolation == Isolation::ReadCommitted;
         match takes_snapshot.then(|| self.lagged_snapshot()).flatten() {
-            Some(lagged) => self.transaction().kv.begin_lagged_statement(lagged),
+            Some(lagged) => self.transaction().kv.snapshot().begin_lagged_statement(lagged),
             None => self.transaction().kv.begin_statement(),
         }
     }
@@ -158,7 +158,7 @@ impl Session {
     pub(in crate::session) async fn wait_reply(&mut self) -> Result<()> {
         let Some(txn) = &mut self.txn else { return Ok(()) };
         self.cancel.run(txn.kv.wait_reply()).await?;
-        let seen = txn.kv.newest_seen();
+        let seen = txn.kv.status().newest_seen();
         self.wait_for_region(seen).await;
         Ok(())
     }
@@ -179,7 +179,7 @@ impl Session {
             (false, true) => at,
             (false, false) => Timestamp::ZERO,
         };
-        own.max(txn.kv.newest_seen())
+        own.max(txn.kv.status().newest_seen())
     }
 
     /// RL2 for an error. A conflict or a taken key tells of a commit whose timestamp the gateway has not seen.

@@ -85,7 +85,7 @@ impl Session {
     pub(in crate::session) fn may_have_guessed_wrongly(&self, error: &SqlError) -> bool {
         // Conflicts are retried anyway, and what may have been committed must not run again.
         let is_decided = matches!(error.kv(), Some(KvError::Ambiguous(_) | KvError::Retry { .. } | KvError::Deadlock { .. }));
-        !is_decided && error.code != SqlState::QUERY_CANCELED && self.txn.as_ref().is_some_and(|txn| txn.kv.has_guessed())
+        !is_decided && error.code != SqlState::QUERY_CANCELED && self.txn.as_ref().is_some_and(|txn| txn.kv.status().has_optimistic_reads())
     }
 
     /// Whether a commit has refused a key that was written without a lock, at a level where the statement has to wait for the open writer of the
@@ -96,7 +96,7 @@ impl Session {
         let is_entry = |found: DescribedKey<'_>| !found.is_primary;
         !txn.explicit
             && !txn.kv.is_strict()
-            && !txn.kv.has_restarted()
+            && !txn.kv.status().has_restarted()
             && describe_key(&self.db.catalog.latest(), key).is_some_and(is_entry)
     }
 

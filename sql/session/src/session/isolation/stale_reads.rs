@@ -57,7 +57,7 @@ impl Session {
             && let Some(staleness) = &mut txn.staleness
         {
             staleness.is_chosen = true;
-            txn.kv.move_in_past(newest_readable(&ranges, &known.spans, staleness.bound, self.db.kv.now()));
+            txn.kv.snapshot().move_in_past(newest_readable(&ranges, &known.spans, staleness.bound, self.db.kv.now()));
         }
     }
 
@@ -72,7 +72,7 @@ impl Session {
         let at = newest_readable(&ranges, &spans, bound, now);
         let moves = at > txn.kv.read_timestamp() && planned.fits(&*self.cancel.run(self.db.catalog.snapshot_at(at)).await??);
         if moves {
-            self.transaction().kv.move_in_past(at);
+            self.transaction().kv.snapshot().move_in_past(at);
         }
         Ok(moves)
     }

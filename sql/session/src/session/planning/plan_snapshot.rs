@@ -46,7 +46,7 @@ impl Session {
         let frozen = self.env.routines.frozen.filter(|_| !Control::PlanSnapshot.is_off());
         self.begin_client_statement();
         let kv = &mut self.transaction().kv;
-        frozen.into_iter().for_each(|view| kv.look_from(view));
+        frozen.into_iter().for_each(|view| kv.snapshot().restore(view));
     }
 
     /// The present snapshot, if `planned` is known to fit its catalog.

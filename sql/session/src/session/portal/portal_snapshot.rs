@@ -6,7 +6,7 @@
 use std::pin::pin;
 
 use meridian_storage::mvcc::Direction;
-use meridian_txn::api::{Columns, Isolation, Scan, View};
+use meridian_txn::api::{Columns, Isolation, ReadOptions, Scan, View};
 
 use crate::catalog::colocation::index_spans;
 use crate::error::Result;
@@ -53,7 +53,7 @@ impl Session {
         };
         let txn = self.transaction();
         let snapshot = PortalSnapshot { view: txn.kv.view(), statements: txn.statements };
-        let hold = txn.kv.hold_snapshot(snapshot.view);
+        let hold = txn.kv.snapshot().hold(snapshot.view);
         if let Some(portal) = self.portals.get_mut(name) {
             (portal.planned, portal.snapshot, portal.snapshot_hold) = (Some(planned), Some(snapshot), hold);
         }
@@ -79,7 +79,7 @@ impl Session {
         let (direction, columns) = (Direction::Forward, Columns::Existence);
         let first_row = |span| Scan { span, direction, columns: columns.clone(), limit_rows: 1, limit_bytes: 0, program: None, lock: None };
         if !spans.is_empty() {
-            self.cancel.run(txn.kv.scan_many(spans.into_iter().map(first_row).collect())).await??;
+            self.cancel.run(txn.kv.reader(ReadOptions::DEFAULT).scan_many(spans.into_iter().map(first_row).collect())).await??;
         }
         Ok(())
     }

@@ -151,7 +151,7 @@ impl Session {
     async fn run_nested(&mut self, call: Nested<'_>, retries: bool) -> Result<Returned> {
         self.apply_function_effects()?;
         let txn = self.transaction();
-        let (statement, ddl) = (txn.kv.statement_state(), txn.ddl);
+        let (view, ddl) = (txn.kv.view(), txn.ddl);
         // No nested statement is the first of the transaction.
         txn.note_statement();
         let retries_outside = self.env.routines.retries_outside;
@@ -164,7 +164,7 @@ impl Session {
         };
         self.env.routines.retries_outside = retries_outside;
         let txn = self.transaction();
-        txn.kv.resume_statement(statement);
+        txn.kv.snapshot().restore(view);
         txn.ddl = ddl;
         outcome
     }

@@ -6,7 +6,7 @@
 use meridian_storage::Span;
 use meridian_storage::mvcc::Direction;
 use meridian_txn::api::span_config::borders::border_rows;
-use meridian_txn::api::{Columns, KvError, LockMode, LockWait, Queueing, Scan, TxnOptions};
+use meridian_txn::api::{Columns, KvError, LockMode, LockWait, Queueing, ReadOptions, Scan, TxnOptions};
 
 use super::ddl_locks::DdlLocking;
 use crate::catalog::colocation::index_spans;
@@ -92,7 +92,7 @@ impl Session {
             lock: None,
         };
         let mut reader = self.db.kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() });
-        let pages = reader.scan_many(spans.into_iter().map(first_row).collect()).await?;
+        let pages = reader.reader(ReadOptions::DEFAULT).scan_many(spans.into_iter().map(first_row).collect()).await?;
         Ok(pages.iter().all(|page| page.rows.is_empty() && page.resume.is_none()))
     }
 }

@@ -52,11 +52,12 @@ impl Rule<'_> {
         let mut guards: Vec<Key> = claims.iter().map(|claim| claim.guard.clone()).collect();
         guards.sort_unstable();
         guards.dedup();
-        let has_groups = guards.iter().all(|guard| cx.txn.lock_strength(guard) == Some(LockStrength::Update));
+        let has_groups = guards.iter().all(|guard| cx.txn.status().lock_strength(guard) == Some(LockStrength::Update));
         if has_groups || claims.len() > EXCLUSION_CLAIMS.get() {
             return lock_groups(guards, cx).await.map(|()| Vec::new());
         }
-        let new: Vec<Key> = claims.iter().map(|claim| claim.key.clone()).filter(|key| cx.txn.lock_strength(key).is_none()).collect();
+        let new: Vec<Key> =
+            claims.iter().map(|claim| claim.key.clone()).filter(|key| cx.txn.status().lock_strength(key).is_none()).collect();
         let mut has_waited = false;
         loop {
             let shared = guards.iter().map(|guard| lock(guard, LockStrength::Share, cx));
@@ -69,11 +70,11 @@ impl Rule<'_> {
             };
             // A waiter gives up its claims, since the other transaction may be waiting for them. If that repeats, one of the two keeps them.
             if !(has_waited && own_first) {
-                cx.txn.unlock(&new).await;
+                cx.txn.row_locks().unlock(&new).await;
             }
             has_waited = true;
             cx.get(vec![lock(&other, LockStrength::Share, cx)]).await?;
-            cx.txn.unlock(&[other]).await;
+            cx.txn.row_locks().unlock(&[other]).await;
         }
     }
 
@@ -118,7 +119,7 @@ async fn lock_groups(guards: Vec<Key>, cx: &mut ExecContext<'_>) -> Result<()> {
     let span = guards.first().zip(guards.last()).map(|(first, last)| Span { start: first.clone(), end: Span::point(last.clone()).end });
     meet(guards.clone(), cx).await?;
     // Writers with claims leave no version of the guard, so the write of the guard would not notice them.
-    guards.iter().for_each(|guard| cx.txn.require_unbroken(guard));
+    guards.iter().for_each(|guard| cx.txn.row_locks().require_unbroken(guard));
     if let Some(span) = span {
         // This puts the transaction above the commits of those that came before.
         cx.locked_by_others(span).await?;

@@ -138,7 +138,7 @@ pub(super) async fn remove(database: &Database, name: &str, pid: i32, wait: Lock
 pub(super) async fn remove_locked(database: &Database, name: &str, lock: &ObjectLocks) -> Result<()> {
     let cover = confirm_lock(lock).await?;
     let remove = |txn: &mut Txn| {
-        cover.iter().try_for_each(|cover| txn.cover(cover.clone()))?;
+        cover.iter().try_for_each(|cover| txn.declare().object_locks(cover.clone()))?;
         state::write::<Slot>(txn, name.as_bytes(), None)
     };
     database.catalog.internal(|txn| Box::pin(std::future::ready(remove(txn)))).await
@@ -214,7 +214,7 @@ pub(super) async fn edit_locked(
     async fn write(txn: &mut Txn, name: String, cover: Option<LockCover>, change: impl Fn(&mut Slot)) -> Result<Slot> {
         let mut slot: Slot = state::lock(txn, name.as_bytes()).await?.ok_or_else(|| missing(&name))?;
         change(&mut slot);
-        cover.into_iter().try_for_each(|cover| txn.cover(cover))?;
+        cover.into_iter().try_for_each(|cover| txn.declare().object_locks(cover))?;
         state::write(txn, name.as_bytes(), Some(&slot)).map(|()| slot)
     }
     let cover = confirm_lock(lock).await?;

@@ -73,7 +73,7 @@ pub(in crate::session) async fn emit_message(
     let position = current_position(database).await?;
     if is_transactional && is_lsn(position) {
         record(txn, of, &Bytes::new(), &message)?;
-        txn.spill().await?;
+        txn.bulk_writes().spill().await?;
     }
     Ok(position)
 }

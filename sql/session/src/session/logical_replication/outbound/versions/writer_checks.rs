@@ -113,7 +113,7 @@ impl Session {
         self.check_filtered_partitions(&before, after, &written)?;
         written.retain(|id| storage(&before, id).zip(storage(after, id)).is_some_and(|(old, new)| old != new));
         // A load into an empty table is published as its inserts.
-        written.retain(|id| self.txn.as_ref().is_none_or(|txn| txn.kv.own_write(&markers::of_load(*id)).is_none()));
+        written.retain(|id| self.txn.as_ref().is_none_or(|txn| txn.kv.status().own_write(&markers::of_load(*id)).is_none()));
         if written.is_empty() || !markers::are_needed(after, self.database) {
             return Ok(());
         }
