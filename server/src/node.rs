@@ -168,8 +168,8 @@ impl Node {
         if self.id() == FOUNDER {
             tasks.spawn(bootstrap_catalog(database.clone()));
         }
-        meridian_sql::session::upkeep::start(database, tasks);
-        meridian_sql::session::logical_replication::start(database, Arc::new(crate::changes::client::NetworkConnector), tasks);
+        meridian_sql::job_handlers::start(database, tasks);
+        meridian_sql::job_handlers::start_replication(database, Arc::new(crate::changes::client::NetworkConnector), tasks);
     }
 
     /// This node.

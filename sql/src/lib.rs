@@ -13,7 +13,9 @@
 //!   system_catalog  pg_catalog and information_schema
 //!   ddl             schema changes
 //!   jobs            background jobs: records, scheduler and runner; not re-exported
+//!   logical_replication  slots, the change log, and streams of changes
 //!   session         one client's state; what `server` talks to
+//!   job_handlers    a node's background tasks, and the code of its jobs
 //! ```
 //! Each depends only on those above it in this list. The first three do not depend on the transaction layer.
 
@@ -21,6 +23,8 @@ pub use meridian_sql_catalog::{catalog, deparse, rights};
 pub use meridian_sql_ddl::ddl;
 pub use meridian_sql_executor::{exec, statistics};
 pub use meridian_sql_functions::functions;
+pub use meridian_sql_job_handlers as job_handlers;
+pub use meridian_sql_logical_replication as logical_replication;
 pub use meridian_sql_planner::plan;
 pub use meridian_sql_procedural::procedural;
 pub use meridian_sql_session::{manual, session};

@@ -5,7 +5,7 @@ use bytes::{Buf, Bytes, BytesMut};
 use meridian_client::gateway::Gateway;
 use meridian_client::socket::{Route, Socket};
 use meridian_sql::error::{Result, SqlError, SqlState};
-use meridian_sql::session::logical_replication::{Connector, Publisher, TextRow};
+use meridian_sql::logical_replication::{Connector, Publisher, TextRow};
 use postgres_protocol::authentication::md5_hash;
 use postgres_protocol::authentication::sasl::{ChannelBinding, SCRAM_SHA_256, ScramSha256};
 use postgres_protocol::message::frontend;

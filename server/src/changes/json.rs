@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
-use meridian_sql::session::logical_replication::pgoutput::{Column, Lsn, Message, Relation, Value};
+use meridian_sql::logical_replication::pgoutput::{Column, Lsn, Message, Relation, Value};
 use meridian_sql::types::DataType;
 use serde_json::{Map, Value as Json, json};
 

@@ -14,8 +14,8 @@ use meridian_sql::catalog::replication::log::is_lsn;
 use meridian_sql::ddl::quote;
 use meridian_sql::error::{SqlError, SqlState};
 use meridian_sql::functions::quote_literal;
-use meridian_sql::session::logical_replication::pgoutput::{Frame, Lsn, Message};
-use meridian_sql::session::logical_replication::{Publisher, TextRow};
+use meridian_sql::logical_replication::pgoutput::{Frame, Lsn, Message};
+use meridian_sql::logical_replication::{Publisher, TextRow};
 
 use self::client::ReplicationClient;
 use self::json::Formatter;

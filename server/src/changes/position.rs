@@ -3,8 +3,8 @@
 use anyhow::Result;
 use meridian_sql::catalog::replication::log::is_lsn;
 use meridian_sql::error::SqlState;
-use meridian_sql::session::logical_replication::Publisher;
-use meridian_sql::session::logical_replication::pgoutput::Lsn;
+use meridian_sql::logical_replication::Publisher;
+use meridian_sql::logical_replication::pgoutput::Lsn;
 
 use super::client::ReplicationClient;
 

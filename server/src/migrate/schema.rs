@@ -7,7 +7,7 @@ use std::path::Path;
 use anyhow::{Context, Result, bail};
 use meridian_client::gateway::explain;
 use meridian_sql::front::script::whole_statements;
-use meridian_sql::session::logical_replication::without_password;
+use meridian_sql::logical_replication::without_password;
 use tokio_postgres::config::Host;
 use tokio_postgres::error::SqlState;
 

@@ -8,6 +8,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use meridian_replication::api::RangeHost as _;
 use meridian_replication::transport::Transport;
+use meridian_sql::job_handlers::{invalid_indexes, migration_failures};
 use meridian_storage::Engine;
 use parking_lot::Mutex;
 
@@ -205,7 +206,7 @@ fn jobs(node: &Node) -> Vec<Metric> {
 }
 
 fn logical_replication(node: &Node) -> Vec<Metric> {
-    let state = node.database.replication_metrics();
+    let state = node.database.streams.metrics();
     let (slot_lag, subscription_lag) = (state.slot_lag.as_secs(), state.subscription_lag.as_secs());
     vec![
         Metric::gauge("replication_slots", "Logical replication slots of the cluster.", state.slots),
@@ -222,9 +223,9 @@ fn statements(node: &Node) -> Vec<Metric> {
     metrics.extend(logical_replication(node));
     metrics.push(Metric::gauge("sql_cached_plans", "Plans in the cache.", node.database.cached_plans() as u64));
     let help = "Objects that the migration after an upgrade has left, and tries again; only the scheduler's node counts them.";
-    metrics.push(Metric::gauge("sql_migration_failures", help, node.database.migration_failures() as u64));
+    metrics.push(Metric::gauge("sql_migration_failures", help, migration_failures(&node.database) as u64));
     let help = "Indexes that disagree with their tables, and that no query reads until they are rebuilt.";
-    metrics.push(Metric::gauge("sql_invalid_indexes", help, node.database.invalid_indexes() as u64));
+    metrics.push(Metric::gauge("sql_invalid_indexes", help, invalid_indexes(&node.database.catalog.latest()) as u64));
     let heavy = meridian_clock::heavy::figures();
     metrics.push(Metric::gauge("sql_heavy_running", "Statements that compute on threads of their own.", heavy.busy as u64));
     metrics.push(Metric::gauge("sql_heavy_waiting", "Statements that would, and find no thread.", heavy.waiting as u64));

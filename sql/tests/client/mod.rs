@@ -88,7 +88,7 @@ impl Gateways {
 
     /// Starts the background work of a gateway: automatic ANALYZE, for one.
     pub fn start_upkeep(&self, gateway: usize) {
-        tokio::spawn(meridian_sql::session::upkeep::run(self.databases[gateway].clone()));
+        tokio::spawn(meridian_sql::job_handlers::run(self.databases[gateway].clone()));
     }
 
     pub async fn client(&self, gateway: usize) -> Client {

@@ -124,6 +124,14 @@ impl CatalogStore {
         self.at_hand(&self.kv.watched_at(at)?)
     }
 
+    /// The catalog as it is now, read in a transaction of its own.
+    pub async fn present(&self) -> Result<Arc<CatalogSnapshot>> {
+        let mut txn = self.kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() });
+        let catalog = self.snapshot(txn.as_mut()).await;
+        txn.rollback().await;
+        catalog
+    }
+
     /// The catalog at `at`, read in a transaction of its own.
     pub async fn snapshot_at(&self, at: Timestamp) -> Result<Arc<CatalogSnapshot>> {
         loop {

@@ -99,4 +99,7 @@ pub mod types;
 pub mod user_objects;
 pub mod uses;
 pub mod vector_index;
+mod wall_clock;
 pub mod xmin;
+
+pub use wall_clock::{kv_micros, postgres_micros};

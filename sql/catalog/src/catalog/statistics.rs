@@ -45,7 +45,7 @@ pub(super) fn column_statistics_key(oid: Oid) -> Key {
     catalog_key(&tail)
 }
 
-/// How much was written to a table since ANALYZE looked at it (`session::upkeep::changes`).
+/// How much was written to a table since ANALYZE looked at it (`job_handlers::analyze`).
 pub(super) fn changes_key(oid: Oid) -> Key {
     let mut tail = vec![b'c'];
     tail.extend_from_slice(&oid.to_be_bytes());

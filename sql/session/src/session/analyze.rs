@@ -93,11 +93,6 @@ fn purpose(what: &str) -> Purpose {
 }
 
 impl SessionAnalyzer {
-    /// A stored immutable condition over a table's rows.
-    pub(super) fn predicate(&self, catalog: &CatalogSnapshot, table: &TableDescriptor, text: &str) -> Result<Expr> {
-        bind_predicate(&self.context(catalog, &self.lookup(catalog)), table, text)
-    }
-
     /// A condition over a table's rows (COPY FROM … WHERE).
     pub(super) fn copy_filter(
         &self,

@@ -14,17 +14,17 @@ use crate::functions::{CatalogLookup, SessionView};
 use crate::value::neutral_session;
 
 /// Microseconds since 2000-01-01 UTC, as people have the time.
-pub(crate) fn now_micros(database: &Database) -> i64 {
+pub fn now_micros(database: &Database) -> i64 {
     clock_micros(database)
 }
 
 /// Randomness of its own.
-pub(crate) fn randomness(database: &Database, purpose: &str) -> Rng {
+pub fn randomness(database: &Database, purpose: &str) -> Rng {
     database.entropy.fork(purpose).rng()
 }
 
 /// PostgreSQL's default settings, the catalog for functions, and the binder for expressions that tables have.
-pub(crate) fn lent(
+pub fn lent(
     database: &Database,
     catalog: &Arc<CatalogSnapshot>,
     of: Oid,

@@ -4,10 +4,10 @@
 use meridian_storage::key::TABLE_PREFIX;
 use meridian_txn::api::{KvError, RetryCause, who};
 
-use super::environment::POSTGRES_EPOCH_MICROS;
 use crate::catalog::colocation::ordinary_key;
 use crate::catalog::descriptor::{RelationDescriptor, TableDescriptor};
 use crate::catalog::objects::Kind;
+use crate::catalog::postgres_micros;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::store::described_there;
 use crate::error::{RowValues, SqlError, SqlState};
@@ -27,7 +27,7 @@ pub(super) fn explain(error: SqlError, catalog: &CatalogSnapshot) -> SqlError {
             let definition = described_there(&key).filter(|(kind, _)| *kind == Kind::Relation);
             let by = other.map_or_else(String::new, |attempt| {
                 let (node, began) = who(attempt);
-                let at = (began.unix_nanos() / 1000) as i64 - POSTGRES_EPOCH_MICROS;
+                let at = postgres_micros(began);
                 let at = value::to_text(&Datum::TimestampTz(at), DataType::TIMESTAMPTZ, value::neutral_session());
                 format!(" by transaction {:032x} of node {}, which began at {at}", attempt.0, node.0)
             });

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use meridian_clock::Entropy;
 use meridian_clock::memory::Budget;
 use meridian_sql_jobs::Jobs;
+use meridian_sql_logical_replication::Streams;
 use meridian_storage::Engine;
 use meridian_txn::Kv;
 use meridian_txn::api::{KvError, RetryCause, TxnOptions};
@@ -20,8 +21,9 @@ use super::extras::Extras;
 use super::monitoring::peers::{OtherNodes, Roster};
 use super::plan_cache::PlanCache;
 use super::settings::Settings;
-use super::upkeep::changes::Changes;
+use super::written_rows::Changes;
 use crate::cancel::CancelToken;
+use crate::catalog::descriptor::Oid;
 use crate::catalog::store::CatalogStore;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::program::SqlPrograms;
@@ -165,7 +167,7 @@ pub(super) struct SessionDetails {
 pub struct Database {
     pub(super) kv: Arc<Kv>,
     /// The catalog.
-    pub catalog: CatalogStore,
+    pub catalog: Arc<CatalogStore>,
     pub(super) system: Arc<SystemCatalog>,
     pub(super) plans: PlanCache,
     pub(super) named_statements: super::planning::named_statements::NamedStatements,
@@ -194,25 +196,22 @@ pub struct Database {
     pub role_queues: super::limits::role_limits::RoleQueues,
     /// Below it lie the files that COPY may use.
     pub(super) copy_dir: OnceLock<PathBuf>,
-    pub(super) jobs: Arc<Jobs>,
+    pub jobs: Arc<Jobs>,
     /// When this gateway started, microseconds since 2000-01-01 UTC.
-    pub(super) started: i64,
+    pub started: i64,
     pub(super) pauses: super::forward::Pauses,
     pub(super) forwarded_calls: AtomicU64,
     pub(super) fragment_rows: Arc<AtomicU64>,
     pub(super) proxy_calls: super::forward::RunningCalls,
-    /// How subscriptions reach their publishers.
-    pub(super) connector: OnceLock<Arc<dyn super::logical_replication::Connector>>,
-    pub(super) replication_gauges: super::logical_replication::ReplicationGauges,
-    /// Held for a round of the change log, so that the callers on this node share rounds.
-    pub(super) change_log_round: tokio::sync::Mutex<()>,
+    /// Logical replication.
+    pub streams: Arc<Streams>,
     pub(super) backups: OnceLock<std::sync::Weak<dyn super::Backups>>,
 }
 
 meridian_clock::impl_auto_traits!(Send, Sync for Database {
     kv, catalog, system, plans, routines, entropy, generators, service_levels, changes, spill, memory, counters, sessions, roster, door, witness,
-    admission, role_queues, copy_dir, jobs, started, pauses, forwarded_calls, fragment_rows, proxy_calls, connector,
-    replication_gauges, change_log_round, backups, named_statements,
+    admission, role_queues, copy_dir, jobs, started, pauses, forwarded_calls, fragment_rows, proxy_calls,
+    streams, backups, named_statements,
 });
 
 impl Database {
@@ -228,9 +227,11 @@ impl Database {
         let roster = Arc::new(Roster::new(kv.clone()));
         let (door, jobs) = (Arc::default(), Jobs::new(kv.clone()));
         let extras = Extras { kv: kv.clone(), roster: roster.clone(), door: Arc::clone(&door), jobs: jobs.clone() };
+        let (catalog, spill) = (Arc::new(CatalogStore::new(kv.clone())), SpillArea::new(spill_dir, u64::MAX));
         Arc::new(Database {
-            catalog: CatalogStore::new(kv.clone()),
-            started: super::environment::kv_micros(&kv),
+            streams: Arc::new(Streams::new(kv.clone(), catalog.clone(), spill.clone())),
+            catalog,
+            started: crate::catalog::kv_micros(&kv),
             memory: kv.memory(),
             routines: super::routine::Pool::new(kv.memory().limit()),
             kv,
@@ -241,7 +242,7 @@ impl Database {
             entropy,
             generators: AtomicU64::new(0),
             service_levels: Default::default(),
-            spill: SpillArea::new(spill_dir, u64::MAX),
+            spill,
             counters: SqlCounters::default(),
             sessions: roster.sessions.clone(),
             roster,
@@ -255,11 +256,13 @@ impl Database {
             forwarded_calls: AtomicU64::new(0),
             fragment_rows: Arc::default(),
             proxy_calls: Default::default(),
-            connector: OnceLock::new(),
-            replication_gauges: Default::default(),
-            change_log_round: Default::default(),
             backups: OnceLock::new(),
         })
+    }
+
+    /// Counts an automatic ANALYZE in the cumulative statistics.
+    pub fn count_auto_analyze(&self, database: Oid, table: Oid) {
+        self.roster.statistics.count_auto_analyze(database, table);
     }
 
     /// Has temporary files leave the reserve of this store's disk free. Once.

@@ -9,7 +9,7 @@ mod contended_rows;
 mod extension_script;
 mod index_companions;
 mod index_in_transaction;
-pub(super) mod index_job;
+pub mod index_job;
 mod new_tables;
 mod online_index;
 mod row_placement;
@@ -22,6 +22,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 pub(super) use meridian_sql_ddl::Change;
 use meridian_sql_ddl::{Altered, CodebookChange};
+use meridian_sql_logical_replication::outbound::slots::remove_slots_of;
 use meridian_storage::{Key, Span};
 use meridian_txn::api::{LockMode, Queueing};
 
@@ -31,11 +32,10 @@ use super::api::ResultSink;
 use super::database::SqlCounters;
 use super::event_triggers::WatchedCommand;
 use super::isolation::retry::{RetryPoint, forced_conflict, is_conflict};
-use super::logical_replication::remove_slots_of;
+use super::pin;
 use super::run::Commit;
 use super::schema::ddl_locks::{DdlLocking, runs_query};
 use super::transaction::BeginOptions;
-use super::upkeep::pin;
 use crate::catalog::companion::CompanionState;
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
 use crate::catalog::snapshot::CatalogSnapshot;
@@ -533,12 +533,12 @@ impl Session {
     }
 
     /// Pins the definitions of an object, in a transaction of its own.
-    pub(super) async fn pin_definitions(&mut self, object: pin::Object) -> Result<()> {
+    pub async fn pin_definitions(&mut self, object: pin::Object) -> Result<()> {
         self.in_own_transaction(&Step::Pin(object)).await.map(|_| ())
     }
 
     /// Rewrites a table whose composite values may have unmarked trailing blanks, in a transaction of its own.
-    pub(super) async fn mark_padded_attributes(&mut self, table: Oid) -> Result<()> {
+    pub async fn mark_padded_attributes(&mut self, table: Oid) -> Result<()> {
         self.in_own_transaction(&Step::MarkPadded { table }).await.map(|_| ())
     }
 
@@ -557,7 +557,7 @@ impl Session {
     }
 
     /// Closes an index to readers until it is rebuilt, in a transaction of its own.
-    pub(super) async fn invalidate_index(&mut self, table: Oid, index: u32) -> Result<()> {
+    pub async fn invalidate_index(&mut self, table: Oid, index: u32) -> Result<()> {
         self.in_own_transaction(&Step::Invalidate { table, index }).await.map(|_| ())
     }
 

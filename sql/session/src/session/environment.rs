@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use meridian_clock::Rng;
-use meridian_txn::Kv;
 use parking_lot::Mutex;
 
 use super::Session;
@@ -14,6 +13,7 @@ use super::functions::SessionFunctions;
 use super::settings::{Settings, SocketSettings, identifier_list};
 use crate::cancel::CancelToken;
 use crate::catalog::descriptor::Oid;
+use crate::catalog::kv_micros;
 use crate::catalog::locality::local_reads::{self, LocalReads};
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::catalog::uses;
@@ -23,9 +23,6 @@ use crate::exec::sequence::Sequences;
 use crate::functions::SessionView;
 use crate::system_catalog::Lookup;
 use crate::types::own::Seen;
-
-/// Microseconds between the Unix epoch and PostgreSQL's (2000-01-01).
-pub(crate) const POSTGRES_EPOCH_MICROS: i64 = 946_684_800_000_000;
 
 /// A catalog as statements of one session see it.
 #[derive(Clone)]
@@ -284,11 +281,6 @@ impl Session {
 /// The clock in PostgreSQL's microseconds.
 pub(super) fn clock_micros(db: &Database) -> i64 {
     kv_micros(&db.kv)
-}
-
-/// The same of the store below.
-pub(super) fn kv_micros(kv: &Kv) -> i64 {
-    (kv.wall().unix_nanos() / 1000) as i64 - POSTGRES_EPOCH_MICROS
 }
 
 /// What functions see, but for the table of all settings.

@@ -6,16 +6,17 @@ use std::sync::{Arc, OnceLock};
 use async_trait::async_trait;
 use futures::future::try_join_all;
 use meridian_sql_jobs::Jobs;
+use meridian_sql_logical_replication::outbound::slot_status::slot_statuses;
 use meridian_storage::Key;
 use meridian_txn::Kv;
 use meridian_txn::api::{CountState, LockInfo, LockStrength, SessionId, Standing};
 
 use super::access::redact;
-use super::environment::kv_micros;
 use super::monitoring::peers::Roster;
 use super::settings;
 use crate::catalog::descriptor::{Oid, RelationDescriptor};
 use crate::catalog::keys::sequence_key;
+use crate::catalog::kv_micros;
 use crate::catalog::locality::regional_sequence::Counters;
 use crate::catalog::object_locks::{Lockable, mode_name};
 use crate::catalog::objects;
@@ -53,11 +54,11 @@ impl SystemExtras for Extras {
     }
 
     async fn replication_slots(&self, catalog: &CatalogSnapshot) -> Result<Vec<SlotStatus>> {
-        super::logical_replication::slot_statuses(&self.kv, catalog).await
+        slot_statuses(&self.kv, super::replication::slot_bytes_max(catalog)).await
     }
 
     async fn subscription_status(&self, subscription: Oid) -> Result<SubscriptionStatus> {
-        super::logical_replication::subscription_status(&self.kv, &self.jobs, subscription).await
+        super::replication::subscription_status(&self.kv, &self.jobs, subscription).await
     }
 
     async fn local_reads(&self, catalog: &CatalogSnapshot, database: Oid) -> Vec<Vec<Datum>> {

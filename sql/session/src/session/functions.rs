@@ -5,6 +5,10 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
+use meridian_sql_logical_replication::outbound::change_log::{Recorders, SentMessages, current_position, emit_message};
+use meridian_sql_logical_replication::outbound::consumer::Consumer;
+use meridian_sql_logical_replication::outbound::slot_changes::read_changes;
+use meridian_sql_logical_replication::outbound::slots::{SlotMoves, call_function};
 use meridian_txn::api::SessionId;
 use parking_lot::Mutex;
 
@@ -13,7 +17,6 @@ use super::cumulative::SessionStatistics;
 use super::database::Database;
 use super::forward::ProxyCall;
 use super::lending::Lent;
-use super::logical_replication::{Consumer, Recorders, SentMessages, SlotMoves, current_position, emit_message, read_changes};
 use super::monitoring::blockers::Blockers;
 use super::monitoring::peers::{Signal, Signalled};
 use super::notifications::Notifications;
@@ -295,7 +298,7 @@ impl ExecutorFunctions for SessionFunctions {
         if let Some(call) = &self.proxy {
             call.check_function("pg_logical_emit_message")?;
         }
-        emit_message(&self.db, self.database, args, txn, &mut self.sent_messages).await.map(crate::system_catalog::lsn)
+        emit_message(&self.db.streams, self.database, args, txn, &mut self.sent_messages).await.map(crate::system_catalog::lsn)
     }
 
     fn key_changes(&mut self) -> Option<&mut crate::exec::dml::key_changes::KeyChanges> {
@@ -336,7 +339,7 @@ impl ExecutorFunctions for SessionFunctions {
             call.check_function(function.name)?;
         }
         let encoding = self.settings.lock().get("client_encoding")?;
-        let consumer = Consumer::new(self.db.clone(), self.database, (view, &encoding), self.cancel.clone())?;
+        let consumer = Consumer::new(self.db.streams.clone(), self.db.clone(), self.database, (view, &encoding), self.cancel.clone())?;
         let moves = (function.name == "pg_logical_slot_get_binary_changes").then_some(&mut self.slot_moves);
         Box::pin(read_changes(consumer, (self.role, self.pid), args, moves, emit)).await
     }
@@ -396,11 +399,11 @@ impl ExecutorFunctions for SessionFunctions {
             // A node reads its flags once, when it starts.
             ("pg_postmaster_start_time" | "pg_conf_load_time", []) => Ok(Datum::TimestampTz(self.db.started)),
             ("pg_current_wal_lsn" | "pg_current_wal_flush_lsn" | "pg_current_wal_insert_lsn", []) => {
-                Box::pin(current_position(&self.db)).await.map(crate::system_catalog::lsn)
+                Box::pin(current_position(&self.db.streams)).await.map(crate::system_catalog::lsn)
             }
             (name, args) if name.contains("_replication_slot") => {
                 let caller = (self.role, self.database, self.pid);
-                Box::pin(super::logical_replication::call_function(&self.db, caller, name, args, &mut self.slot_moves)).await
+                Box::pin(call_function(&self.db.streams, caller, name, args, &mut self.slot_moves)).await
             }
             (name, [Datum::Int8(id)]) if let Some(command) = super::monitoring::job_control::command_of(name) => {
                 Box::pin(super::monitoring::job_control::apply(&self.db, (self.role, self.database), command, *id)).await

@@ -15,6 +15,7 @@
 //!   ddl analyze          schema changes and their work on rows; the binder for them
 //!   copy explain show    COPY, EXPLAIN, SHOW and the other statements that make rows themselves
 //!   functions            functions that act on the session: set_config, pg_sleep, …
+//!   written_rows         counts for automatic ANALYZE
 //!   advisory             advisory locks
 //!   notifications        LISTEN, UNLISTEN and NOTIFY
 //!
@@ -27,15 +28,15 @@
 //!   routine/ block/      functions, procedures and triggers of users; DO and CALL
 //!   forward/             calls that run at the node that leads their rows
 //!   monitoring/          sessions, logs, traces and ranges for operators; cumulative/ has statistics
-//!   logical_replication/ change streams and subscriptions
-//!   upkeep/              a node's background tasks, and the handlers of jobs
+//!   replication/         the commands and statements of logical replication
+//!   internal/            sessions of jobs
 //! ```
 
 pub mod access;
 mod advisory;
 mod analyze;
 pub mod api;
-mod background;
+pub mod background;
 mod block;
 mod boxed;
 mod conflict;
@@ -52,15 +53,16 @@ mod extended;
 mod extras;
 mod forward;
 mod functions;
+pub mod internal;
 mod isolation;
 mod lending;
 pub(crate) mod limits;
-pub mod logical_replication;
 pub mod monitoring;
 mod notifications;
 mod plan_cache;
 mod planning;
 mod portal;
+pub mod replication;
 mod routine;
 mod run;
 mod schema;
@@ -69,7 +71,7 @@ mod show;
 mod simple;
 mod statistics;
 mod transaction;
-pub mod upkeep;
+mod written_rows;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -88,11 +90,13 @@ use crate::catalog::temporary::Temporary;
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::context::LOCALITY_SETTING;
 use api::{ResultSink, SessionStart, TransactionStatus};
+pub use ddl::index_job;
 use environment::Environment;
 use extended::Portal;
 pub use extended::RESULT_TYPE_CHANGED;
-pub use forward::Backups;
+pub use forward::{Backups, JobPeers, serve as serve_forwarded_calls};
 use planning::named_statements::KeptStatement;
+pub use schema::pin;
 use settings::Settings;
 use transaction::OpenTransaction;
 
@@ -135,7 +139,7 @@ pub struct Session {
     closed_portals: Vec<Portal>,
     /// Texts of BEGIN, COMMIT and ROLLBACK that the client has sent, parsed.
     transaction_commands: Vec<Arc<crate::front::Parsed>>,
-    cancel: CancelToken,
+    pub cancel: CancelToken,
     deadlines: limits::timeouts::Deadlines,
     limits: limits::role_limits::SessionLimits,
     open_changes: Vec<access::audit::OpenChange>,
@@ -153,7 +157,7 @@ pub struct Session {
     deadlock_timeout: Duration,
     /// Shared by this node's sessions in the same database.
     transactions: Arc<database::TransactionCounts>,
-    replication: Option<Box<logical_replication::ReplicationConnection>>,
+    replication: Option<Box<replication::ReplicationConnection>>,
 }
 
 meridian_clock::impl_auto_traits!(Send for Session {
@@ -219,7 +223,7 @@ impl Session {
         settings.force("lc_collate", collate);
         settings.force("lc_ctype", ctype);
         settings.force("server_encoding", database.encoding().name());
-        let replication = logical_replication::ReplicationConnection::open(start, role)?;
+        let replication = replication::ReplicationConnection::open(start, role)?;
         let mut session = Session::assemble(db, settings, start, pid, (role.id, database.id));
         session.replication = replication;
         session.env.follow_local_reads(catalog);

@@ -429,7 +429,7 @@ pub(crate) type Values = imbl::OrdMap<String, String>;
 
 /// A session's settings, with what SET LOCAL and rollback need. Every transaction keeps a copy of them to go back to, so copies share the values.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Settings {
+pub struct Settings {
     /// Values that differ from the defaults, by the definition's name; custom ones (`a.b`) under their own.
     values: Values,
     /// The names of custom settings that were first set with capitals, by their lower case.
@@ -449,7 +449,7 @@ static REVISIONS: AtomicU64 = AtomicU64::new(1);
 
 /// The settings that every statement looks at, parsed once when they change.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Ready {
+pub struct Ready {
     /// `statement_timeout`; `None`: off.
     pub statement_timeout: Option<Duration>,
     /// `lock_timeout`; `None`: off.
@@ -555,7 +555,7 @@ fn unknown(name: &str) -> SqlError {
 
 impl Settings {
     /// Settings at session start: what an administrator has said (`stored`), and over it what the client asks for. The first is left out where it is not, or no longer, valid.
-    pub(crate) fn at_start(stored: &[(String, String)], parameters: &[(String, String)]) -> Result<Self> {
+    pub fn at_start(stored: &[(String, String)], parameters: &[(String, String)]) -> Result<Self> {
         let mut settings = Settings::default();
         for (name, value) in stored {
             if let Err(error) = settings.set(name, value) {

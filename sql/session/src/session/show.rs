@@ -40,7 +40,7 @@ pub(super) fn text(value: impl AsRef<str>) -> Datum {
 /// The result columns of a statement without a plan; `None` if it returns no rows.
 pub(super) fn fields(session: &Session, parsed: &Parsed) -> Option<Arc<[Field]>> {
     match &parsed.statement {
-        Statement::Session(front::Session::Show(name)) if name == SUBSCRIPTIONS => Some(super::logical_replication::subscription_fields()),
+        Statement::Session(front::Session::Show(name)) if name == SUBSCRIPTIONS => Some(super::replication::subscription_fields()),
         Statement::Session(front::Session::Show(name)) => Some(Arc::from([field(show_name(name), DataType::TEXT)])),
         Statement::Session(front::Session::ShowAll) => Some(show_all_fields()),
         Statement::Explain(options, _) => Some(super::explain::fields(options)),

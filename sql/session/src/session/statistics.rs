@@ -9,7 +9,7 @@ use super::Session;
 use super::api::ResultSink;
 use super::ddl::index_job::find_index;
 use super::environment::Names;
-use super::upkeep::vector_indexes;
+use super::index_job::submit_vector_rebuild;
 use crate::catalog::descriptor::{Oid, RelationDescriptor, TableDescriptor};
 use crate::catalog::locality::is_confined;
 use crate::catalog::snapshot::CatalogSnapshot;
@@ -164,7 +164,7 @@ impl Session {
                 continue;
             };
             if catalog.outgrown_codebook(relation, index).is_some() || self.gatherer(&own, table)?.has_drifted(relation, index).await? {
-                vector_indexes::submit(&db, &catalog, relation, index).await?;
+                submit_vector_rebuild(&db, &catalog, relation, index).await?;
                 self.await_rebuild(index.oid).await?;
             }
         }

@@ -68,7 +68,7 @@ pub(crate) struct OpenTransaction {
     /// What it changed in the catalog.
     pub changes: Option<CatalogChanges>,
     /// Rows that it has written, by table: they count for ANALYZE once it has committed.
-    pub written: super::upkeep::changes::Changes,
+    pub written: super::written_rows::Changes,
     /// Constraint checks put off to commit.
     pub deferred: DeferredChecks,
     /// Changes of primary keys that its cursors follow.
@@ -274,7 +274,7 @@ impl Session {
             catalog: None,
             catalog_at: Timestamp::ZERO,
             changes: None,
-            written: super::upkeep::changes::Changes::default(),
+            written: super::written_rows::Changes::default(),
             deferred: DeferredChecks::default(),
             key_changes: KeyChanges::default(),
             portal_snapshot: None,

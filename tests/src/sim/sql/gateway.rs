@@ -12,8 +12,9 @@ use meridian_clock::{Entropy, TaskGroup};
 use meridian_replication::api::Locality;
 use meridian_replication::registry::FOUNDER;
 use meridian_sql::error::{Result as SqlResult, SqlError};
+use meridian_sql::job_handlers;
 use meridian_sql::session::api::{Field, ResultSink, SessionStart, TransactionStatus};
-use meridian_sql::session::{Database, Session, logical_replication, upkeep};
+use meridian_sql::session::{Database, Session};
 use meridian_sql::types::{Datum, Io, to_text};
 use meridian_txn::Kv;
 
@@ -59,7 +60,7 @@ impl Gateway {
                 }
             });
         }
-        upkeep::start(&database, tasks);
+        job_handlers::start(&database, tasks);
         Gateway { database, backups: None, next_pid: Arc::new(AtomicI32::new(node.0 as i32 * PIDS_PER_NODE)) }
     }
 
@@ -67,7 +68,7 @@ impl Gateway {
     pub(crate) fn for_scenarios(self, scenarios: &[String], tasks: &TaskGroup) -> Gateway {
         if scenarios.iter().any(|name| name == "change_streams" || name == "stream_events" || name == super::jobs::NAME) {
             let loopback = Loopback { database: Arc::downgrade(&self.database), tasks: tasks.clone(), next_pid: self.next_pid.clone() };
-            logical_replication::start(&self.database, Arc::new(loopback), tasks);
+            job_handlers::start_replication(&self.database, Arc::new(loopback), tasks);
         }
         self
     }

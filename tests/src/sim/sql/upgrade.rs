@@ -10,6 +10,7 @@ use meridian_clock::Rng;
 use meridian_sql::catalog::descriptor::{IndexState, RelationKind};
 use meridian_sql::catalog::store::CatalogChanges;
 use meridian_sql::error::Result as SqlResult;
+use meridian_sql::job_handlers::{invalid_indexes, migration_failures};
 use meridian_sql::session::Database;
 use meridian_txn::api::{LockWait, TxnOptions};
 use rand::Rng as _;
@@ -112,8 +113,8 @@ async fn check_lasting_failure(cluster: &Arc<Cluster>) -> Result<(), String> {
     let database = first_database(cluster)?;
     let reports = |expected: usize| {
         let failures =
-            cluster.processes().iter().filter_map(|process| process.sql().ok()).map(|sql| sql.database.migration_failures()).sum();
-        let found = (failures, database.invalid_indexes());
+            cluster.processes().iter().filter_map(|process| process.sql().ok()).map(|sql| migration_failures(&sql.database)).sum();
+        let found = (failures, invalid_indexes(&database.catalog.latest()));
         if found == (expected, expected) { Ok(()) } else { Err(format!("failures and invalid indexes: {found:?}")) }
     };
     let mut connection = connect(cluster).await?;

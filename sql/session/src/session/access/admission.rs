@@ -44,7 +44,7 @@ pub(crate) fn settings_of(
 ) -> Result<Settings> {
     let is_role = |(name, _): &(String, String)| name.eq_ignore_ascii_case("role");
     let (stored_role, stored): (Vec<_>, Vec<_>) = settings::at_login(catalog, role.id, database.id).into_iter().partition(is_role);
-    let is_setting = |(name, _): &&(String, String)| name != crate::session::logical_replication::REPLICATION_PARAMETER;
+    let is_setting = |(name, _): &&(String, String)| name != meridian_sql_logical_replication::REPLICATION_PARAMETER;
     let (asked_role, asked): (Vec<_>, Vec<_>) = start.parameters.iter().filter(is_setting).cloned().partition(is_role);
     asked.iter().try_for_each(|(name, _)| crate::session::settings::check_set(name, role.superuser))?;
     let mut settings = Settings::at_start(&stored, &asked)?;

@@ -20,7 +20,6 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::rights::check::refused;
 use crate::rights::{Rights, predefined};
 use crate::session::Session;
-use crate::session::upkeep::present_catalog;
 
 /// The staleness that every role may ask for. `max_catalog_staleness` raises it.
 const STALENESS_MAX: Duration = Duration::from_secs(10);
@@ -64,7 +63,7 @@ impl Session {
 
     /// The same after a look at the present catalog, if the known one refuses. A role that has the right needs no other region.
     async fn may_read_history_now(&mut self) -> Result<bool> {
-        Ok(self.may_read_history() || may_read_history(&*present_catalog(&self.db).await?, self.env.connected, self.env.role))
+        Ok(self.may_read_history() || may_read_history(&*self.db.catalog.present().await?, self.env.connected, self.env.role))
     }
 
     /// Whether the name of the session's database belonged to another one at that time. Then `enter_former_database` checks the right.

@@ -15,7 +15,6 @@ use crate::error::Result;
 use crate::exec::backfill::{IndexWriters, build_companions};
 use crate::session::Session;
 use crate::session::run::Commit;
-use crate::session::upkeep::present_catalog;
 
 /// The spans of an index. None if it has no companion.
 fn spans_with_companion(catalog: &CatalogSnapshot, table: Oid, index: u32) -> Vec<Span> {
@@ -36,7 +35,7 @@ impl Session {
 
     /// The same beside the writers, in transactions of its own.
     pub(super) async fn build_companion_online(&mut self, table: Oid, index: u32) -> Result<()> {
-        let mut spans = spans_with_companion(&*present_catalog(&self.db).await?, table, index);
+        let mut spans = spans_with_companion(&*self.db.catalog.present().await?, table, index);
         while let Some(span) = spans.pop() {
             spans.extend(self.in_own_transaction(&Step::Companions { table, index, span }).await?);
         }
@@ -58,7 +57,7 @@ impl Session {
     }
 
     /// Gives an index of an earlier release its companion, beside readers and writers.
-    pub(in crate::session) async fn add_companion(&mut self, table: Oid, index: u32) -> Result<()> {
+    pub async fn add_companion(&mut self, table: Oid, index: u32) -> Result<()> {
         self.in_own_transaction(&Step::BeginCompanion { table, index }).await?;
         let _locks = self.lock_for_build(&[Job::Backfill { table, index }]).await?;
         self.build_companion_online(table, index).await?;

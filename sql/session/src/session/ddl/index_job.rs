@@ -19,7 +19,7 @@ use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::backfill::FillState;
 use crate::functions::quote_ident;
-use crate::session::upkeep::{present_catalog, storable_error, table_name};
+use crate::session::internal::{storable_error, table_name};
 use crate::session::{Database, Session};
 use crate::types::own;
 
@@ -62,7 +62,7 @@ pub(in crate::session) fn find_index(
 }
 
 /// Whether another statement has dropped the job's index, or has finished its build.
-pub(in crate::session) fn is_obsolete(spec: &JobSpec, catalog: &CatalogSnapshot) -> bool {
+pub fn is_obsolete(spec: &JobSpec, catalog: &CatalogSnapshot) -> bool {
     let index = decode::<Input>(&spec.input).ok().and_then(|input| find_index(catalog, input.table, |index| index.oid == spec.oid()));
     index.is_none_or(|index| spec.kind == JobKind::IndexBuild && index.state == IndexState::Public)
 }
@@ -110,6 +110,20 @@ impl<'r> FillReporter<'r> {
     }
 }
 
+/// Submits the rebuild of a vector index. If an earlier one has not finished, it returns that job instead.
+pub async fn submit_vector_rebuild(
+    database: &Database,
+    catalog: &CatalogSnapshot,
+    relation: &RelationDescriptor,
+    index: &IndexDescriptor,
+) -> Result<Option<JobId>> {
+    let spec = spec(JobKind::VectorRebuild, catalog, (relation, index), relation.owner)?;
+    match database.jobs.get(spec.id()).await? {
+        Some(job) if !job.is_finished() => Ok(Some(spec.id())),
+        _ => database.jobs.submit(&spec).await.map(|_| None),
+    }
+}
+
 fn dropped() -> SqlError {
     SqlError::new(SqlState::QUERY_CANCELED, "the index was dropped before it was built")
 }
@@ -124,14 +138,14 @@ fn continues(id: JobId) -> String {
 
 /// A session for the job, and the job's input. `None`: the table is gone.
 async fn open_session(database: &Arc<Database>, run: &Run) -> Result<Option<(Session, Input)>> {
-    let (catalog, input) = (present_catalog(database).await?, decode::<Input>(&run.job.spec.input)?);
+    let (catalog, input) = (database.catalog.present().await?, decode::<Input>(&run.job.spec.input)?);
     let Some(table) = catalog.relations.get(&input.table) else { return Ok(None) };
     let role = catalog.role(run.job.spec.role).map_or(table.owner, |role| role.id);
     let session = Session::open_for_job((database, run), &catalog, (role, table.database), &[("application_name", "index build")])?;
     Ok(Some((session, input)))
 }
 
-pub(in crate::session) async fn run(database: &Arc<Database>, run: &Run) -> Result<()> {
+pub async fn run(database: &Arc<Database>, run: &Run) -> Result<()> {
     let is_rebuild = run.job.spec.kind == JobKind::VectorRebuild;
     let Some((mut session, Input { table, index })) = open_session(database, run).await? else {
         return if is_rebuild { Ok(()) } else { Err(dropped()) };
@@ -145,9 +159,9 @@ pub(in crate::session) async fn run(database: &Arc<Database>, run: &Run) -> Resu
 }
 
 /// Removes the unfinished index, or the unfinished copy of a vector index.
-pub(in crate::session) async fn clean_up(database: &Arc<Database>, run: &Run) -> Result<()> {
+pub async fn clean_up(database: &Arc<Database>, run: &Run) -> Result<()> {
     let Some((mut session, Input { table, .. })) = open_session(database, run).await? else { return Ok(()) };
-    let (catalog, types) = (present_catalog(database).await?, session.env.types.clone());
+    let (catalog, types) = (database.catalog.present().await?, session.env.types.clone());
     let unfinished = match find_index(&catalog, table, |index| index.oid == run.job.spec.oid()) {
         Some(original) if run.job.spec.kind == JobKind::VectorRebuild => find_index(&catalog, table, |index| index.replaces(original)),
         index => index.filter(|index| !index.damaged),
@@ -220,7 +234,7 @@ impl Session {
 
     async fn resume_build(&mut self, run: &Run, table: Oid) -> Result<()> {
         let _locks = self.lock_for_build(&[Job::Backfill { table, index: 0 }]).await?;
-        let catalog = present_catalog(&self.db).await?;
+        let catalog = self.db.catalog.present().await?;
         let index = find_index(&catalog, table, |index| index.oid == run.job.spec.oid()).ok_or_else(dropped)?;
         if index.state == IndexState::Public || index.damaged {
             return Ok(());

@@ -15,7 +15,6 @@ use crate::exec::backfill::train_codebook;
 use crate::session::Session;
 use crate::session::run::Commit;
 use crate::session::transaction::BeginOptions;
-use crate::session::upkeep::present_catalog;
 
 fn find_index(catalog: &CatalogSnapshot, table: Oid, is_wanted: impl Fn(&IndexDescriptor) -> bool) -> Result<IndexDescriptor> {
     index_job::find_index(catalog, table, is_wanted).cloned().ok_or_else(|| SqlError::internal("the index vanished"))
@@ -37,18 +36,18 @@ impl Session {
         if !catalog.databases.get(&self.database).is_some_and(|database| database.extensions.iter().any(|e| e.name == "vector")) {
             return Ok(index);
         }
-        let catalog = present_catalog(&self.db).await?;
+        let catalog = self.db.catalog.present().await?;
         let Ok(index) = find_index(&catalog, table, |own| own.id == index && own.metric().is_some()) else { return Ok(index) };
         let Some(codebook) = self.train_beside(table, index.id).await? else { return Ok(index.id) };
         self.in_own_transaction(&Step::Codebook(table, CodebookChange::Set(index.oid, Some(codebook)))).await?;
-        Ok(find_index(&*present_catalog(&self.db).await?, table, |own| own.oid == index.oid)?.id)
+        Ok(find_index(&*self.db.catalog.present().await?, table, |own| own.oid == index.oid)?.id)
     }
 
     /// Rebuilds the job's index with new centroids beside readers and writers, unless it has been rebuilt since it had the number `outdated`.
     pub(super) async fn retrain(&mut self, run: &Run, table: Oid, outdated: u32) -> Result<()> {
         let index = run.job.spec.oid();
         let _locks = self.lock_for_build(&[Job::Backfill { table, index: 0 }]).await?;
-        let catalog = present_catalog(&self.db).await?;
+        let catalog = self.db.catalog.present().await?;
         let Ok(original) = find_index(&catalog, table, |own| own.oid == index) else { return Ok(()) };
         if find_index(&catalog, table, |own| own.replaces(&original)).is_err() {
             if original.id != outdated {
@@ -58,7 +57,7 @@ impl Session {
             let Some(codebook) = self.train_beside(table, original.id).await? else { return Ok(()) };
             self.in_own_transaction(&Step::Codebook(table, CodebookChange::AddCopy(index, codebook))).await?;
         }
-        let copy = find_index(&*present_catalog(&self.db).await?, table, |own| own.replaces(&original))?.id;
+        let copy = find_index(&*self.db.catalog.present().await?, table, |own| own.replaces(&original))?.id;
         let _progress = self.show_index_build(table, copy);
         self.fill_entries(table, copy, Some(run)).await?;
         self.in_own_transaction(&Step::Codebook(table, CodebookChange::Swap(index))).await.map(drop)

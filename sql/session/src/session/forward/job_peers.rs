@@ -7,7 +7,7 @@ use meridian_txn::api::NodeId;
 
 use super::message::Request;
 
-pub(in crate::session) struct JobPeers<'a>(pub &'a Kv);
+pub struct JobPeers<'a>(pub &'a Kv);
 
 #[async_trait]
 impl Peers for JobPeers<'_> {

@@ -32,12 +32,13 @@ use meridian_clock::controls::Control;
 use meridian_txn::api::{CallFailure, NodeId};
 
 pub use self::backups::Backups;
-pub(super) use self::job_peers::JobPeers;
+pub use self::job_peers::JobPeers;
 pub(super) use self::message::fragment_request;
 use self::message::{Call, CallId, Outcome, Parameters, SessionState, Value};
 use self::output::ClientOutput;
 pub(super) use self::pauses::Pauses;
-pub(super) use self::proxy::{ProxyCall, serve};
+pub(super) use self::proxy::ProxyCall;
+pub use self::proxy::serve;
 pub(super) use self::running::RunningCalls;
 use super::Session;
 use super::api::{Field, ResultSink};

@@ -136,7 +136,7 @@ struct Proxies {
 }
 
 /// Answers other nodes for as long as this one lives. This future owns the proxy sessions, since they refer to the database.
-pub(in crate::session) async fn serve(db: Arc<Database>) {
+pub async fn serve(db: Arc<Database>) {
     let arrivals = Mutex::new(Arrivals::new(db.kv.now().as_raw()));
     let fragments = FragmentWorker::new(db.kv.clone(), db.spill.anew(), super::fragment_request, db.fragment_rows.clone());
     let proxies = Arc::new(Proxies { db: db.clone(), idle: Mutex::default(), arrivals, fragments });

@@ -186,7 +186,7 @@ impl Session {
         self.env.rng = rng.clone();
         *self.env.view.seeded.0.lock() = *seeded;
         self.tell_of_rollback(audited).await;
-        self.env.functions.slot_moves.undo(&self.db, *slot_moves).await?;
+        self.env.functions.slot_moves.undo(&self.db.streams, *slot_moves).await?;
         self.env.functions.restore(advisory).await
     }
 }

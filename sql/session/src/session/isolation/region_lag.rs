@@ -115,7 +115,7 @@ impl RegionLag {
 
 impl Session {
     /// Makes this a session of the node itself, which reads the present.
-    pub(in crate::session) fn without_lag(mut self) -> Self {
+    pub fn without_lag(mut self) -> Self {
         self.lag = RegionLag::default();
         self
     }

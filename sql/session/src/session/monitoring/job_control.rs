@@ -8,7 +8,6 @@ use crate::catalog::snapshot::CatalogSnapshot;
 use crate::error::Result;
 use crate::rights::Rights;
 use crate::session::Database;
-use crate::session::upkeep::present_catalog;
 use crate::types::Datum;
 
 pub(in crate::session) async fn rows(jobs: &Jobs, catalog: &CatalogSnapshot, rights: &Rights<'_>) -> Result<Vec<Vec<Datum>>> {
@@ -49,7 +48,7 @@ pub(in crate::session) fn command_of(function: &str) -> Option<Command> {
 
 /// Applies a command at once, outside the caller's transaction. Returns the job's new status.
 pub(in crate::session) async fn apply(db: &Database, (role, database): (Oid, Oid), command: Command, id: i64) -> Result<Datum> {
-    let catalog = present_catalog(db).await?;
+    let catalog = db.catalog.present().await?;
     let status = db.jobs.command(JobId(id), command, |job| Rights::new(&catalog, database, role).has(job.spec.role)).await?;
     tracing::info!(role, job = id, ?command, "a user has changed a job");
     Ok(Datum::text(status))

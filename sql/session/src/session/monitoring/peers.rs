@@ -25,6 +25,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cancel::Reason;
 use crate::catalog::descriptor::Oid;
+use crate::catalog::kv_micros;
 use crate::catalog::snapshot::CatalogSnapshot;
 use crate::exec::monitor::WaitEvent;
 use crate::functions::host_and_port;
@@ -32,7 +33,6 @@ use crate::rights::{Members, predefined};
 use crate::session::access::redact;
 use crate::session::cumulative::{self, NodeStatistics};
 use crate::session::database::{SessionDetails, SessionEntry, SessionTable};
-use crate::session::environment::kv_micros;
 use crate::system_catalog::extras::{Activity, Tls};
 
 /// The form of questions and answers that this node speaks.
@@ -160,7 +160,7 @@ pub(crate) struct Roster {
 impl Roster {
     /// No sessions yet, and no other nodes.
     pub fn new(kv: Arc<Kv>) -> Self {
-        let counting_since = crate::session::environment::kv_micros(&kv);
+        let counting_since = crate::catalog::kv_micros(&kv);
         Roster {
             kv,
             sessions: Arc::default(),

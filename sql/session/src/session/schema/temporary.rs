@@ -11,7 +11,7 @@ use crate::ddl::quote;
 use crate::error::Result;
 use crate::session::Session;
 use crate::session::ddl::Change;
-use crate::session::upkeep::Discard;
+use crate::session::internal::Discard;
 
 impl Session {
     /// The temporary objects that the transaction sees.

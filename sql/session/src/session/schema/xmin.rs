@@ -19,8 +19,8 @@ use crate::exec::transaction_id;
 use crate::plan::Prepared;
 use crate::session::Session;
 use crate::session::ddl::Change;
+use crate::session::internal::open_session;
 use crate::session::transaction::BeginOptions;
-use crate::session::upkeep::open_session;
 use crate::types::own;
 
 /// Runs of the separate transaction before its conflict is reported.
