@@ -257,13 +257,15 @@ fn reported_trips_explain_the_time_of_first_and_repeated_runs() {
 }
 
 /// Name and text of the writes of an application, and the schema that they need.
-const WRITES_IN_A_BLOCK: [(&str, &str); 4] = [
+const WRITES_IN_A_BLOCK: [(&str, &str); 5] = [
     ("`INSERT` with a serial key, a unique column and two foreign keys", "insert into post (slug, t, item) values ({n}, 7, 7)"),
+    ("the same with a serial column that is in no key", "insert into note (slug, t, item) values ({n}, 7, 7)"),
     ("`UPDATE` by key", "update post set views = views + 1 where id = 1"),
     ("the same with a new unique value and a new parent", "update post set slug = -{n}, t = {m} where id = 1"),
     ("`DELETE` by key", "delete from post where id = {m}"),
 ];
 const POSTS: &str = "create table post (id serial primary key, slug int unique, t int references t, item int references item, views int); \
+    create table note (slug int primary key, position serial, t int references t, item int references item, check (slug <> 0)); \
     insert into post (slug, t, item, views) select n, 1, 1, 0 from generate_series(1, 300) n";
 
 #[test]
@@ -279,6 +281,24 @@ fn the_writes_of_a_block_travel_as_often_as_the_manual_says() {
             let _ = writeln!(table, "| {name} | {statement} | {} |", whole - statement);
         }
         compare_with_manual("trips in a block", &table);
+    });
+}
+
+#[test]
+fn an_insert_that_locks_beside_its_sequence_reports_errors_in_order() {
+    simulated(async {
+        let mut counting = Counting::start().await;
+        counting.client.all(POSTS).await;
+        counting.lead(ELSEWHERE, ELSEWHERE, false).await;
+        let client = &mut counting.client;
+        client.all("begin; insert into note (slug, t, item) values (1, 7, 7); commit").await;
+        for (slug, code) in [("null", "23502"), ("0", "23514"), ("1", "23505"), ("2", "23503")] {
+            let error = client.run(&format!("begin; insert into note (slug, t, item) values ({slug}, -1, 7)")).await.unwrap_err();
+            assert_eq!(error.code.as_str(), code);
+            client.all("rollback").await;
+        }
+        client.all("begin; insert into note (slug, t, item) values (2, 7, 7); commit").await;
+        assert_eq!(client.run("select slug, position from note order by 1").await.unwrap(), [["1", "1"], ["2", "6"]]);
     });
 }
 

@@ -14,15 +14,19 @@
 //!
 //! [`Kv::count`]: meridian_txn::Kv::count
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use meridian_storage::Key;
 use meridian_storage::mvcc::AttemptId;
+use meridian_txn::Kv;
 use meridian_txn::api::{
     Columns, CountRule, CountState, Expect, Get, Got, Grant, KvError, LockStrength, LockWait, Locking, Numbers, SessionId, Trips,
     TxnOptions,
 };
 use rustc_hash::FxHashMap;
 
+use super::cancel::CancelToken;
 use super::context::{ExecContext, kv_error};
 use super::{transaction_id, walk};
 use crate::catalog::descriptor::{Oid, RelationDescriptor, RelationKind, SequenceDescriptor};
@@ -159,17 +163,23 @@ pub(crate) async fn call(function: &'static FunctionDef, args: &[Datum], cx: &mu
         _ => None,
     };
     if let Some(oid) = named {
-        let (catalog, relation) = cx.for_privileges(&cx.relation(oid)?);
-        sequence::check(function, &relation, &catalog, &cx.session, &mut cx.sequences.allowed)?;
-        if matches!(function.name, "nextval" | "setval") && !cx.functions.try_lock_sequence(oid) {
-            Box::pin(cx.cancel.clone().run(cx.functions.lock_sequence(oid))).await??;
-        }
+        check_and_lock(function, oid, cx).await?;
     }
     match (function.name, args) {
         ("nextval", [Datum::Oid(oid)]) => nextval(*oid, cx).await.map(Datum::Int8),
         // Boxed, because every insert with a serial key copies this future.
         _ => Box::pin(call_other(function, args, cx)).await,
     }
+}
+
+/// Checks the privileges for a call of `function` on the sequence `oid`, and takes the lock that it needs.
+async fn check_and_lock(function: &'static FunctionDef, oid: Oid, cx: &mut ExecContext<'_>) -> Result<()> {
+    let (catalog, relation) = cx.for_privileges(&cx.relation(oid)?);
+    sequence::check(function, &relation, &catalog, &cx.session, &mut cx.sequences.allowed)?;
+    if matches!(function.name, "nextval" | "setval") && !cx.functions.try_lock_sequence(oid) {
+        Box::pin(cx.cancel.clone().run(cx.functions.lock_sequence(oid))).await??;
+    }
+    Ok(())
 }
 
 async fn call_other(function: &'static FunctionDef, args: &[Datum], cx: &mut ExecContext<'_>) -> Result<Datum> {
@@ -356,10 +366,57 @@ async fn take(
     let counting = cx.kv.count(SessionId(cx.session.backend_pid), key, &rule, wanted);
     let grant = cx.cancel.run(counting).await?.map_err(kv_error)?.ok_or_else(|| at_its_end(relation, sequence))?;
     cx.txn.routing().count_trips(grant.trips);
+    Ok(granted(relation, (key, rule), cache, grant, cx))
+}
+
+/// The session's numbers after a `grant`. The counters of other regions hear of it.
+fn granted(relation: &RelationDescriptor, (key, rule): (&Key, CountRule), cache: u64, grant: Grant, cx: &ExecContext<'_>) -> Cached {
     if !relation.counter_regions.is_empty() {
         cx.kv.announce_draw(key, &rule, Counters::of(relation).followers(key));
     }
-    Ok(Cached { version: relation.version, rule, cache, numbers: grant.numbers, used: 0, grant })
+    Cached { version: relation.version, rule, cache, numbers: grant.numbers, used: 0, grant }
+}
+
+/// The request of the next `nextval` to another region. The statement can do other work while it is on its way.
+pub(super) struct RemoteDraw {
+    relation: Arc<RelationDescriptor>,
+    key: Key,
+    rule: CountRule,
+    cache: u64,
+    session: SessionId,
+    kv: Arc<Kv>,
+    cancel: CancelToken,
+}
+
+impl RemoteDraw {
+    /// `None`: `nextval` takes no trip to another region.
+    pub async fn prepare(nextval: &'static FunctionDef, oid: Oid, cx: &mut ExecContext<'_>) -> Result<Option<Self>> {
+        let relation = cx.relation(oid)?;
+        let Ok(sequence) = sequence_of(&relation) else { return Ok(None) };
+        let ((key, rule), cache) = (counter_of(&relation, cx)?, sequence.cache.max(1).unsigned_abs());
+        let has_number = |cached: &Cached| cached.version == relation.version && cached.used < cached.numbers.count;
+        let is_here = cx.sequences.cached.get(&oid).is_some_and(has_number) || cx.txn.status().own_write(&key).is_some();
+        if is_here || cx.read_only || !cx.txn.topology().is_in_other_region(&key) {
+            return Ok(None);
+        }
+        cx.txn.routing().probe_leaseholder(false);
+        check_and_lock(nextval, oid, cx).await?;
+        let session = SessionId(cx.session.backend_pid);
+        Ok(Some(RemoteDraw { relation, key, rule, cache, session, kv: cx.kv.clone(), cancel: cx.cancel.clone() }))
+    }
+
+    pub async fn request(&self) -> Result<Grant> {
+        let grant = self.cancel.run(self.kv.count(self.session, &self.key, &self.rule, self.cache)).await?.map_err(kv_error)?;
+        let sequence = sequence_of(&self.relation)?;
+        grant.ok_or_else(|| at_its_end(&self.relation, sequence))
+    }
+
+    /// Keeps the numbers for `nextval`, which the caller must call next. `meanwhile`: the statement's trips during the request.
+    pub fn keep(&self, grant: Grant, meanwhile: Trips, cx: &mut ExecContext<'_>) {
+        cx.txn.routing().count_trips(grant.trips.since(meanwhile));
+        let cached = granted(&self.relation, (&self.key, self.rule), self.cache, grant, cx);
+        cx.sequences.cached.insert(self.relation.id, cached);
+    }
 }
 
 /// The rows in hand are computed: gives back what was taken for them and not used.

@@ -10,6 +10,7 @@ use super::changed_keys::ChangedKeys;
 use super::checks::{ask_queries, check_views, has_view_checks, must_stay_in_partition};
 use super::conflict::{Met, Upsert, affected_twice, searches_before_placing};
 use super::effects::{Change, Driver, RowRules};
+use super::pipeline::LockedKeys;
 use super::row_by_row::RowByRow;
 use super::writer::TableWriter;
 use crate::error::{Result, SqlError};
@@ -213,6 +214,7 @@ pub(in crate::exec) async fn insert_row(
     writer: &TableWriter,
     ordinals: &[usize],
     source: Vec<Datum>,
+    locked: &mut LockedKeys,
     cx: &mut ExecContext<'_>,
 ) -> Result<Option<Vec<Datum>>> {
     let mut row = vec![Datum::Null; writer.reader.width];
@@ -223,7 +225,10 @@ pub(in crate::exec) async fn insert_row(
         cx.state.affected += written.len as u64;
         return Ok((!written.is_empty()).then_some(written.datums));
     }
-    RowRules::new(writer, &insert.checks, Driver::WholeInsert).write(&mut [Change::insert(&mut row)], cx).await?;
+    let (rules, changes) = (RowRules::new(writer, &insert.checks, Driver::WholeInsert), &mut [Change::insert(&mut row)]);
+    rules.complete(changes, cx).await?;
+    rules.compute(changes, None, cx).await?;
+    rules.store(changes, locked, cx).await?;
     cx.state.affected += 1;
     Ok(Some(row))
 }

@@ -83,9 +83,6 @@ impl KeyLocks<'_> {
         known: &mut UniqueKeys,
         cx: &mut ExecContext<'_>,
     ) -> Result<()> {
-        if parents.is_empty() {
-            return Ok(());
-        }
         let mut new_locks: Vec<Bytes> = keys.iter().chain(&parents).filter(|key| is_untouched(key, cx)).cloned().collect();
         let lock = Some(Locking { strength: LockStrength::KeyShare, wait: LockWait::SkipLocked });
         let mut gets: Vec<Get> = keys.iter().map(|key| self.get(key, LockWait::SkipLocked)).collect();

@@ -115,11 +115,29 @@ impl RowRules<'_> {
             let locks = KeyLocks { writer, strength, arbiters: &[] };
             if locked.known.is_empty() && self.may_lock_parents_early(changes, &needs.keys, cx) {
                 let parents = fk::distant_parents(&writer.relation, changes, cx)?;
-                Box::pin(locks.try_with_parents(&needs.keys, parents, &mut locked.known, cx)).await?;
+                if !parents.is_empty() {
+                    Box::pin(locks.try_with_parents(&needs.keys, parents, &mut locked.known, cx)).await?;
+                }
             }
             locks.take(needs.keys, &mut locked.known, cx).await?;
         }
         if changes.iter().any(|change| change.new.is_some()) { writer.prepare(cx).await } else { cx.spill_writes().await }
+    }
+
+    /// Locks the unique keys and distant parents of a new row before its stages, if all keys are free. Other columns may still be NULL.
+    pub async fn try_lock_new_row(&self, row: &mut [Datum], locked: &mut LockedKeys, cx: &mut ExecContext<'_>) -> Result<()> {
+        let (changes, mut needs) = (&mut [Change::insert(row)], Needs::default());
+        // The stages report such an error, in its turn.
+        if self.compute(changes, None, cx).await.and_then(|()| self.add_needs(&changes[0], &mut needs)).is_err() {
+            return Ok(());
+        }
+        let is_distant = |key: &Bytes| cx.txn.topology().is_in_other_region(key) && !cx.reads_optimistically(key);
+        if !needs.keys.iter().any(is_distant) {
+            return Ok(());
+        }
+        let parents = fk::distant_parents(&self.writer.relation, changes, cx)?;
+        let locks = KeyLocks { writer: self.writer, strength: LockStrength::NoKeyUpdate, arbiters: &[] };
+        locks.try_with_parents(&needs.keys, parents, &mut locked.known, cx).await
     }
 
     /// Whether the parents would take a trip after that of the unique `keys`, and the statement is unlikely to wait for anything in between.

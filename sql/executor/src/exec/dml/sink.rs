@@ -131,7 +131,7 @@ impl Sink<'_> {
 
 impl RowRules<'_> {
     /// Whether [`Sink::Unchecked`] may be used. A transaction that has met others waits for them with locks instead.
-    pub(super) fn may_leave_keys_to_commit(&self, cx: &ExecContext<'_>) -> bool {
+    pub(in crate::exec) fn may_leave_keys_to_commit(&self, cx: &ExecContext<'_>) -> bool {
         self.driver == Driver::WholeInsert && cx.autocommit && !cx.txn.status().has_restarted()
     }
 

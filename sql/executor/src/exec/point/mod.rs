@@ -8,6 +8,7 @@
 //! ```
 //! Such a plan has no subquery, trigger or routine. It shares the operators' code for expressions, constraints, index entries and foreign keys.
 
+mod early_locks;
 mod read;
 
 use std::sync::Arc;
@@ -15,10 +16,12 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use smallvec::SmallVec;
 
+use self::early_locks::DrawnColumn;
 use self::read::TableRead;
 use super::batch::RowBatch;
 use super::context::ExecContext;
 use super::dml::checks::has_view_checks;
+use super::dml::pipeline::LockedKeys;
 use super::dml::reentry::Reentry;
 use super::dml::update::Writing;
 use super::dml::{TableWriter, delete, insert};
@@ -39,6 +42,7 @@ pub(super) struct PointPlan {
     action: Action,
     /// The source or a projection calls `nextval`.
     calls_nextval: bool,
+    drawn: Option<DrawnColumn>,
 }
 
 enum Action {
@@ -81,6 +85,15 @@ impl<'p> Chain<'p> {
             Node::Values { rows } => rows.first().map_or(&[][..], Vec::as_slice),
             _ => &[],
         })
+    }
+
+    /// The expressions of its row, if the chain has no others.
+    fn only_values(&self) -> Option<&'p [Expr]> {
+        match (&self.steps[..], &self.source.node) {
+            ([], Node::Values { rows }) => rows.first().map(Vec::as_slice),
+            ([Node::Project { exprs, .. }], Node::OneRow) => Some(exprs),
+            _ => None,
+        }
     }
 
     fn limits(&self) -> impl Iterator<Item = &'p Expr> {
@@ -154,7 +167,11 @@ impl PointPlan {
         if chain.values().any(needs_operators) || walk::any_suspends(chain.limits().chain(returning(plan).unwrap_or_default())) {
             return None;
         }
-        Some(PointPlan { read, action: Action::of(plan, is_locked)?, calls_nextval: walk::any_suspends(chain.values()) })
+        let drawn = match &plan.node {
+            Node::Insert(insert) => chain.only_values().and_then(|values| DrawnColumn::of(insert, values)),
+            _ => None,
+        };
+        Some(PointPlan { read, action: Action::of(plan, is_locked)?, calls_nextval: walk::any_suspends(chain.values()), drawn })
     }
 
     /// Runs `plan` to its end, and returns its row if it has one. The box keeps this code, and its futures' types, out of the calling crate.
@@ -214,11 +231,21 @@ impl PointPlan {
             Action::Delete(writer, unused) => unused.clone().filter(|_| !writer.needs_deleted_values(cx)),
             _ => None,
         };
-        let source = self.source_row(plan, cx).await;
+        let (mut locked, mut source) = (LockedKeys::default(), Ok(None));
+        if let (Some(drawn), Action::Insert { writer, ordinals }, Node::Insert(node)) = (&self.drawn, &self.action, &plan.node)
+            && let Some(values) = Chain::of(plan).only_values().filter(|_| cx.kv.node_count() > 1)
+        {
+            source = Box::pin(drawn.row((node, writer, ordinals), values, &mut locked, cx)).await;
+        }
+        if matches!(source, Ok(None)) {
+            source = self.source_row(plan, cx).await;
+        }
         cx.state.written.large.unused = None;
         let Some(source) = source? else { return Ok(None) };
         let written = match (&self.action, &plan.node) {
-            (Action::Insert { writer, ordinals }, Node::Insert(node)) => insert::insert_row(node, writer, ordinals, source, cx).await?,
+            (Action::Insert { writer, ordinals }, Node::Insert(node)) => {
+                insert::insert_row(node, writer, ordinals, source, &mut locked, cx).await?
+            }
             (Action::Update(writing), Node::Update(node)) => Some(writing.update_row(node, source, cx).await?),
             (Action::Delete(writer, _), Node::Delete(node)) => {
                 delete::delete_rows(node, writer, &[&source], cx).await.map(|()| Some(source))?
