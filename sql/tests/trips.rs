@@ -299,6 +299,11 @@ fn an_insert_that_locks_beside_its_sequence_reports_errors_in_order() {
         }
         client.all("begin; insert into note (slug, t, item) values (2, 7, 7); commit").await;
         assert_eq!(client.run("select slug, position from note order by 1").await.unwrap(), [["1", "1"], ["2", "6"]]);
+        client.all("alter table note add check (t <> 8)").await;
+        client.all("begin isolation level repeatable read; table note").await;
+        counting.gateways.client(ELSEWHERE).await.all("delete from note").await;
+        let error = counting.client.run("insert into note (slug, t, item) values (1, 8, 7)").await.unwrap_err();
+        assert_eq!(error.code.as_str(), "23514");
     });
 }
 

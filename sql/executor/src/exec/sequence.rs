@@ -390,7 +390,7 @@ pub(super) struct RemoteDraw {
 
 impl RemoteDraw {
     /// `None`: `nextval` takes no trip to another region.
-    pub async fn prepare(nextval: &'static FunctionDef, oid: Oid, cx: &mut ExecContext<'_>) -> Result<Option<Self>> {
+    pub fn of(oid: Oid, cx: &ExecContext<'_>) -> Result<Option<Self>> {
         let relation = cx.relation(oid)?;
         let Ok(sequence) = sequence_of(&relation) else { return Ok(None) };
         let ((key, rule), cache) = (counter_of(&relation, cx)?, sequence.cache.max(1).unsigned_abs());
@@ -399,10 +399,14 @@ impl RemoteDraw {
         if is_here || cx.read_only || !cx.txn.topology().is_in_other_region(&key) {
             return Ok(None);
         }
-        cx.txn.routing().probe_leaseholder(false);
-        check_and_lock(nextval, oid, cx).await?;
         let session = SessionId(cx.session.backend_pid);
         Ok(Some(RemoteDraw { relation, key, rule, cache, session, kv: cx.kv.clone(), cancel: cx.cancel.clone() }))
+    }
+
+    /// What `nextval` does before it takes a number.
+    pub async fn check_and_lock(&self, nextval: &'static FunctionDef, cx: &mut ExecContext<'_>) -> Result<()> {
+        cx.txn.routing().probe_leaseholder(false);
+        check_and_lock(nextval, self.relation.id, cx).await
     }
 
     pub async fn request(&self) -> Result<Grant> {

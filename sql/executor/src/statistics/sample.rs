@@ -7,7 +7,7 @@
 //! ```
 //! So the work has a bound whatever the table's size. Where nobody can cut ([`super::strata`]), all rows pass.
 //!
-//! Nothing depends on these reads: the transaction glances.
+//! The transaction does not depend on these reads.
 
 use std::future::Future;
 use std::sync::Arc;

@@ -61,10 +61,10 @@ pub async fn read_changes(
     moves: Option<&mut SlotMoves>,
     emit: &mut Emit<'_>,
 ) -> Result<()> {
-    let database = consumer.streams.clone();
-    slots::check_allowed(&database, role)?;
+    let streams = consumer.streams.clone();
+    slots::check_allowed(&streams, role)?;
     let Arguments { slot: name, until, rows_max, options } = Arguments::parse(args)?;
-    let (mut slot, lock) = slots::acquire(&database, name, pid, HANDOVER).await?;
+    let (mut slot, lock) = slots::acquire(&streams, name, pid, HANDOVER).await?;
     slots::check_database(name, &slot, consumer.of)?;
     let mut reader = SlotReader::open(consumer, Output::parse(&options)?, Some((name.to_owned(), slot.clone())), 0).await?;
     if rows_max.is_some_and(i64::is_negative) {
@@ -81,7 +81,7 @@ pub async fn read_changes(
         stopped_at = &mut rows => stopped_at?.unwrap_or_default(),
     };
     if let Some(moves) = moves {
-        moves.advance(&database, (name, &slot), &lock, reached).await?;
+        moves.advance(&streams, (name, &slot), &lock, reached).await?;
     }
     Ok(())
 }

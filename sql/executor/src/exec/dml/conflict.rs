@@ -178,7 +178,7 @@ impl<'a> Upsert<'a> {
         let mut rows = self.first_page(&mut entries, stored, cx)?;
         cx.load_rows(&mut rows, &writer.reader, true).await?;
         let existing = rows.into_iter().map(|(asked, key, row)| Ok((asked, writer.decode(&key, &row)?))).collect::<Result<_>>()?;
-        Ok(Locked { entries, keys: LockedKeys { known, ahead: UniqueKeys::default() }, existing })
+        Ok(Locked { entries, keys: LockedKeys { known, ..LockedKeys::default() }, existing })
     }
 
     /// Releases those of the new `locks` that only skipped rows have asked for.

@@ -227,6 +227,7 @@ pub(in crate::exec) async fn insert_row(
     }
     let (rules, changes) = (RowRules::new(writer, &insert.checks, Driver::WholeInsert), &mut [Change::insert(&mut row)]);
     rules.complete(changes, cx).await?;
+    locked.early_error.take().map_or(Ok(()), Err)?;
     rules.compute(changes, None, cx).await?;
     rules.store(changes, locked, cx).await?;
     cx.state.affected += 1;

@@ -17,7 +17,7 @@ use super::entry_arena::EntryArena;
 use super::key_locks::KeyLocks;
 use super::sink::Sink;
 use super::writer::{Entry, UniqueKeys};
-use crate::error::Result;
+use crate::error::{Result, SqlError};
 use crate::exec::context::ExecContext;
 use crate::exec::fk;
 use crate::plan::node::{INSERT_POLICY, UPDATE_POLICY};
@@ -33,6 +33,10 @@ pub(crate) struct LockedKeys {
     pub known: UniqueKeys,
     /// Unique keys and companions with their values when they were locked. Nested statements may have written them since.
     pub ahead: UniqueKeys,
+    /// [`RowRules::try_lock_new_row`] has sent its round.
+    pub has_tried_parents: bool,
+    /// The error of that round. The row's own violations come before it.
+    pub early_error: Option<SqlError>,
 }
 
 impl RowRules<'_> {
@@ -113,7 +117,7 @@ impl RowRules<'_> {
         if !needs.keys.is_empty() {
             let strength = if has_old_rows { LockStrength::Update } else { LockStrength::NoKeyUpdate };
             let locks = KeyLocks { writer, strength, arbiters: &[] };
-            if locked.known.is_empty() && self.may_lock_parents_early(changes, &needs.keys, cx) {
+            if locked.known.is_empty() && !locked.has_tried_parents && self.may_lock_parents_early(changes, &needs.keys, cx) {
                 let parents = fk::distant_parents(&writer.relation, changes, cx)?;
                 if !parents.is_empty() {
                     Box::pin(locks.try_with_parents(&needs.keys, parents, &mut locked.known, cx)).await?;
@@ -137,6 +141,7 @@ impl RowRules<'_> {
         }
         let parents = fk::distant_parents(&self.writer.relation, changes, cx)?;
         let locks = KeyLocks { writer: self.writer, strength: LockStrength::NoKeyUpdate, arbiters: &[] };
+        locked.has_tried_parents = true;
         locks.try_with_parents(&needs.keys, parents, &mut locked.known, cx).await
     }
 

@@ -2,13 +2,13 @@
 //!
 //! That round waits for no lock and reports no violation. The ordinary stages follow, so errors keep their order.
 
+use super::evaluate;
 use crate::catalog::descriptor::Oid;
 use crate::error::Result;
 use crate::exec::context::ExecContext;
 use crate::exec::dml::TableWriter;
 use crate::exec::dml::effects::{Driver, RowRules};
 use crate::exec::dml::pipeline::LockedKeys;
-use crate::exec::eval::eval;
 use crate::exec::sequence::RemoteDraw;
 use crate::exec::{subquery, walk};
 use crate::functions::FunctionDef;
@@ -39,7 +39,8 @@ impl DrawnColumn {
         let is_in_key = unique_keys.any(|key| key.column == *column) || table.foreign_keys.iter().any(|key| key.columns.contains(column));
         let has_derived_keys =
             !insert.checks.generated.is_empty() || !insert.checks.predicates.is_empty() || insert.table.region_key().is_some();
-        let is_plain = insert.conflict.is_none() && !walk::any_suspends(&values[at + 1..]);
+        let is_plain = insert.conflict.is_none()
+            && !walk::any_suspends(values[at + 1..].iter().chain(insert.checks.checks.iter().map(|(_, check)| check)));
         (is_plain && !is_in_key && !has_derived_keys).then_some(DrawnColumn { at, nextval: function.0, sequence: *sequence })
     }
 
@@ -55,17 +56,22 @@ impl DrawnColumn {
         if rules.may_leave_keys_to_commit(cx) {
             return Ok(None);
         }
-        let Some(draw) = RemoteDraw::prepare(self.nextval, self.sequence, cx).await? else { return Ok(None) };
-        let (mut source, mut row) = (Vec::with_capacity(values.len()), vec![Datum::Null; writer.reader.width]);
-        for (at, (value, ordinal)) in values.iter().zip(ordinals).enumerate() {
-            source.push(if at == self.at { Datum::Null } else { eval(value, &[], &mut cx.eval())? });
-            row[*ordinal] = source[at].clone();
+        let Some(draw) = RemoteDraw::of(self.sequence, cx)? else { return Ok(None) };
+        let (drawn, mut source) = (&values[self.at], evaluate(&values[..self.at], &[], cx)?);
+        source.push(Datum::Null);
+        match evaluate(&values[self.at + 1..], &[], cx) {
+            Ok(later) => source.extend(later),
+            // Values are computed from left to right, so the number is used.
+            Err(error) => return subquery::eval_suspending(drawn, &[], cx).await.and(Err(error)),
         }
+        let mut row = vec![Datum::Null; writer.reader.width];
+        ordinals.iter().zip(&source).for_each(|(ordinal, value)| row[*ordinal] = value.clone());
+        draw.check_and_lock(self.nextval, cx).await?;
         let before = cx.txn.status().stats().trips;
-        let (grant, locks) = futures::join!(draw.request(), rules.try_lock_new_row(&mut row, locked, cx));
+        let (grant, outcome) = futures::join!(draw.request(), rules.try_lock_new_row(&mut row, locked, cx));
+        locked.early_error = outcome.err();
         draw.keep(grant?, cx.txn.status().stats().trips.since(before), cx);
-        // The session must not keep the number after an error.
-        source[self.at] = subquery::eval_suspending(&values[self.at], &[], cx).await?;
-        locks.map(|()| Some(source))
+        source[self.at] = subquery::eval_suspending(drawn, &[], cx).await?;
+        Ok(Some(source))
     }
 }

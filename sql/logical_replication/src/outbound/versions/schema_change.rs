@@ -40,7 +40,7 @@ enum Sent {
     Loaded,
     /// The rows that differ.
     Difference,
-    /// The table was only rewritten. `writer_checks` has made sure of that.
+    /// The table was only rewritten. `session::replication::writer_checks` has made sure of that.
     Nothing,
 }
 
