@@ -162,11 +162,11 @@ fn bulk_changes_write_pages() {
 fn a_bulk_change_of_far_buckets_writes_pages_although_few_rows_were_expected() {
     simulated_with_low("PAGE_WRITE_ROWS", async {
         let schema = format!(
-            "create table t (tenant int, id int, n int, primary key (tenant, id)) {CO_LOCATED} locality regional by table in \"eu-west\"; \
+            "create table t (tenant int, id int, n int, primary key (tenant, id)) {CO_LOCATED} {BY_ROW}; \
              insert into t values (0, 0, 0); analyze t"
         );
         let (gateways, [mut client, ..]) = three_regions(&schema).await;
-        client.all("insert into t select g % 50, g, 0 from generate_series(1, 12000) g").await;
+        client.all("insert into t (tenant, id, n, crdb_region) select g % 50, g, 0, 'eu-west' from generate_series(1, 12000) g").await;
         sleep(Duration::from_secs(5)).await;
         client.all("begin; update t set n = 1").await;
         assert!(intents(&gateways) > 4000, "{} intents", intents(&gateways));
