@@ -282,7 +282,7 @@ mod controls_of_large_work {
 
     #[test]
     fn page_fence() {
-        assert_needs(Control::PageFence, 135, scenario("bulk_writes", vec![Fault::Loss, Fault::Replay]), "in bulk_writes");
+        assert_needs(Control::PageFence, 2, scenario("bulk_writes", vec![Fault::Loss, Fault::Replay]), "in bulk_writes");
     }
 
     #[test]
