@@ -105,7 +105,7 @@ pub struct Locking {
     pub wait: LockWait,
 }
 
-/// Which committed changes [`RowLocks::changing_rows`] reports beside the open ones.
+/// Which committed changes [`crate::RowLocks::changing_rows`] reports beside the open ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ChangedSince {
     /// Those that the snapshot lacks.
@@ -270,7 +270,7 @@ impl Fingerprint {
     }
 }
 
-/// What somebody knows of a key without reading it ([`Declarations::known_values`]).
+/// What somebody knows of a key without reading it ([`crate::Declarations::known_values`]).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Known {
     /// The key.

@@ -344,7 +344,7 @@ impl Kv {
         self.gateway.object_locks.cached_since(at)
     }
 
-    /// Begins a transaction that only scans, on behalf of one at any node ([`Reader::leaf_state`]).
+    /// Begins a transaction that only scans, on behalf of one at any node ([`crate::Reader::leaf_state`]).
     pub fn begin_leaf(&self, state: &[u8]) -> Result<Box<Txn>, KvError> {
         Ok(Box::new(Txn::begin_leaf(self.gateway.clone(), state)?))
     }

@@ -3,7 +3,7 @@
 //! Three callers have different needs:
 //!
 //! * A lookup join asks for a few rows each of hundreds of spans. Those of one range travel in one request, instead of a round each.
-//! * An aggregation over a large table asks for a few long parts of one span ([`Topology::scan_pieces`]). Each part is a task of its own, so that as many cores
+//! * An aggregation over a large table asks for a few long parts of one span ([`crate::Topology::scan_pieces`]). Each part is a task of its own, so that as many cores
 //!   read as there are parts.
 //! * A scan of ranges that other nodes lead asks for a part of each ([`Txn::ranges_of`]). All of them read at the same time, and share one trip.
 //!

@@ -79,7 +79,7 @@ pub(crate) struct OpenTransaction {
     pub portal_follows_settings: bool,
     /// Queries, and other statements that look at data, which the present attempt has run or is running nested statements for.
     pub(super) statements: u64,
-    /// Those of [`Status::accesses`] that a restart does not lose: reads of the catalog, and all of earlier attempts.
+    /// Those of [`meridian_txn::Status::accesses`] that a restart does not lose: reads of the catalog, and all of earlier attempts.
     pub(super) repeatable_accesses: u64,
     /// Reads in the past.
     pub in_the_past: bool,

@@ -40,7 +40,7 @@ impl Txn {
         (self.gateway.config.proposal_bytes_max / CHUNKS_AT_ONCE).clamp(1, CHUNK_BYTES_MAX)
     }
 
-    /// Appends a record for change streams. Savepoints and [`BulkWrites::spill`] apply to it. Equal headers are stored once.
+    /// Appends a record for change streams. Savepoints and [`crate::BulkWrites::spill`] apply to it. Equal headers are stored once.
     ///
     /// With a `placement`, the record stays in the range of `row`, or of another row with the same placement. Only from cluster version 10 on.
     pub fn record_change(&mut self, row: &Key, placement: Option<u64>, header: &Bytes, body: &[u8]) -> Result<(), KvError> {

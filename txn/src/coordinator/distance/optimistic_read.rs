@@ -13,7 +13,7 @@
 //! A wrong guess costs a trip. So nothing is guessed where rows change often, unless this gateway made the last change (`own_writes`). A transaction that finds its row locked begins again and waits for the lock
 //! in the ordinary way, with a timeout, and can be cancelled.
 //!
-//! [`Status::has_optimistic_reads`]: crate::api::Status::has_optimistic_reads
+//! [`Status::has_optimistic_reads`]: crate::Status::has_optimistic_reads
 
 use std::time::Duration;
 

@@ -63,7 +63,7 @@ impl ObjectLocks {
     }
 
     /// Checks that the locks are still held: the other gateways drop the locks of a gateway that stops answering. Work that does not end in
-    /// [`ObjectLocks::commit`] calls this before it acts, and passes the answer to [`Declarations::object_locks`] before it writes. `None`: no lock can be lost.
+    /// [`ObjectLocks::commit`] calls this before it acts, and passes the answer to [`crate::Declarations::object_locks`] before it writes. `None`: no lock can be lost.
     ///
     /// # Errors
     /// [`KvError::Retry`] if the locks are lost, and those of [`ObjectLocks::wait_for_lease`].
