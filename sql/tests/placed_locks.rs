@@ -218,3 +218,43 @@ fn an_upsert_holds_no_later_row_while_it_waits() {
         upsert("('second', 0)")
     ));
 }
+
+/// Children with two parents, all led in us-east.
+fn two_parents() -> String {
+    format!(
+        "{REGIONS}
+        S: create table p (id int primary key); create table q (id int primary key, k int unique)
+        S: create table c (id int primary key, p int references p, q int references q, k int references q (k))
+        S: insert into p values (1), (2); insert into q values (1, 1), (2, 2); insert into c values (1)
+        place"
+    )
+}
+
+#[test]
+fn a_child_holds_no_later_parent_while_it_waits_for_an_earlier_one() {
+    for session in ['B', 'C'] {
+        passes(&format!(
+            "{}
+            A: begin; select from p where id = 1 for update
+            {session}: begin; table c
+            {session}: insert into c values (2, 1, 1, 2) => waits
+            A: select id from q order by id for update nowait => 1 2
+            A: commit
+            {session}: ...
+            A: select count(*) from (select from q for update skip locked) q => 0
+            {session}: commit",
+            two_parents()
+        ));
+    }
+}
+
+#[test]
+fn a_duplicate_is_reported_before_a_parent_that_was_deleted_after_the_snapshot() {
+    passes(&format!(
+        "{}
+        C: begin isolation level repeatable read; table p
+        B: delete from p where id = 2
+        C: insert into c values (1, 2, 1) => 23505",
+        two_parents()
+    ));
+}

@@ -74,8 +74,8 @@ impl KeyLocks<'_> {
         Box::pin(self.take_several(keys, None, known, cx)).await
     }
 
-    /// Locks `keys`, and `parents` `FOR KEY SHARE`, in one round. Unless all keys are free, it keeps no lock and leaves `known` alone: the statement
-    /// must not hold a parent while it waits for a key, since PostgreSQL does not. The check of a foreign key deals with a busy or missing parent.
+    /// Locks `keys`, and `parents` `FOR KEY SHARE`, in one round. Unless all keys are free and no parent is busy, it keeps no lock and leaves `known`
+    /// alone: as in PostgreSQL, the statement must not hold a parent while it waits for a key or for an earlier parent.
     pub async fn try_with_parents(
         &self,
         keys: &[Bytes],
@@ -87,7 +87,8 @@ impl KeyLocks<'_> {
         let lock = Some(Locking { strength: LockStrength::KeyShare, wait: LockWait::SkipLocked });
         let mut gets: Vec<Get> = keys.iter().map(|key| self.get(key, LockWait::SkipLocked)).collect();
         gets.extend(parents.into_iter().map(|key| Get { key, columns: Columns::Existence, lock }));
-        if cx.get(gets).await?.iter().take(keys.len()).all(|got| *got == Got::Value(None)) {
+        let got = cx.get(gets).await?;
+        if !got.contains(&Got::Skipped) && got.iter().take(keys.len()).all(|got| *got == Got::Value(None)) {
             known.extend(keys.iter().map(|key| (key.clone(), None)));
             return Ok(());
         }

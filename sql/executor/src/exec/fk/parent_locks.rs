@@ -10,6 +10,7 @@ use meridian_clock::controls::Control;
 use meridian_storage::Key;
 use meridian_txn::api::{Columns, Get, Got, LockStrength, LockWait, Locking};
 
+use super::regional::is_untouched;
 use crate::catalog::descriptor::TableDescriptor;
 use crate::error::Result;
 use crate::exec::context::ExecContext;
@@ -74,11 +75,18 @@ impl ParentLocks {
 
 /// Locks parents of any tables without waiting: in one round, and a second one for the rows behind secondary entries.
 /// Returns whether each key exists; `None` if another transaction holds it. The keys are the possible ones of so many `parents`.
-pub(super) async fn try_lock(keys: &[(&ParentLocks, Key)], parents: usize, cx: &mut ExecContext<'_>) -> Result<Vec<Option<bool>>> {
+/// `on_new_lock` gets the position of a key, and each key that the transaction may lock for it for the first time.
+pub(super) async fn try_lock(
+    keys: &[(&ParentLocks, Key)],
+    parents: usize,
+    mut on_new_lock: impl FnMut(usize, &Key),
+    cx: &mut ExecContext<'_>,
+) -> Result<Vec<Option<bool>>> {
     let lock = Some(Locking { strength: LockStrength::KeyShare, wait: LockWait::SkipLocked });
     let was_held: Vec<bool> = keys.iter().map(|(_, key)| cx.txn.status().holds_row(key)).collect();
     let asked: Vec<usize> = (0..keys.len()).filter(|at| !was_held[*at] || keys[*at].0.rows.is_some()).collect();
     let of_entries = asked.iter().map(|at| Get { key: keys[*at].1.clone(), columns: keys[*at].0.columns(), lock }).collect();
+    asked.iter().filter(|at| !was_held[**at] && is_untouched(&keys[**at].1, cx)).for_each(|at| on_new_lock(*at, &keys[*at].1));
     let entries = cx.get_at_most(of_entries, parents).await?;
     let (mut found, mut rows) = (vec![Some(true); keys.len()], Vec::new());
     for (at, entry) in asked.into_iter().zip(&entries) {
@@ -86,6 +94,7 @@ pub(super) async fn try_lock(keys: &[(&ParentLocks, Key)], parents: usize, cx: &
         found[at] = (*entry != Got::Skipped).then(|| exists(entry));
         rows.extend(index.row_key(key, entry)?.filter(|row| row != key && !cx.txn.status().holds_row(row)).map(|row| (at, row)));
     }
+    rows.iter().filter(|(_, row)| is_untouched(row, cx)).for_each(|(at, row)| on_new_lock(*at, row));
     let (locked, mut released) = (cx.get(gets(rows.iter().map(|(_, row)| row), Columns::Existence, lock)).await?, Vec::new());
     for ((at, _), _) in rows.into_iter().zip(locked).filter(|(_, got)| *got == Got::Skipped) {
         found[at] = None;

@@ -73,7 +73,8 @@ impl Search<'_> {
         let missing = (0..self.parents.len()).filter(|parent| self.regions[*parent].is_none());
         let wanted: Vec<(usize, usize)> = missing.flat_map(|parent| (0..self.parents[parent].len()).map(move |at| (parent, at))).collect();
         let parents = self.regions.iter().filter(|region| region.is_none()).count();
-        let answers = try_lock(&wanted.iter().map(|place| (self.index, self.key(*place))).collect::<Vec<_>>(), parents, cx).await?;
+        let answers =
+            try_lock(&wanted.iter().map(|place| (self.index, self.key(*place))).collect::<Vec<_>>(), parents, |_, _| (), cx).await?;
         let with = |answer: Option<bool>| wanted.iter().zip(&answers).filter(move |(_, got)| **got == answer).map(|(place, _)| *place);
         with(Some(true)).for_each(|place| self.mark_found(place));
         let mut busy: Vec<(usize, usize)> = with(None).filter(|(parent, _)| self.regions[*parent].is_none()).collect();

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use meridian_clock::thresholds::PARENT_KEYS_IN_MEMORY;
-use meridian_txn::api::{LockStrength, LockWait, Locking, Validation};
+use meridian_txn::api::{Isolation, LockStrength, LockWait, Locking, Validation};
 use rustc_hash::FxHashSet;
 
 use super::check_log::BYTES_IN_MEMORY;
@@ -118,16 +118,24 @@ impl Parents {
                 }
             }
         }
+        let (mut new_locks, mut first_busy) = (Vec::new(), usize::MAX);
         for round in rounds {
             let (places, keys): (Vec<_>, Vec<_>) = round.into_iter().filter(|(place, _)| !found.contains(place)).unzip();
             let count = places.iter().collect::<FxHashSet<_>>().len();
-            let answers = try_lock(&keys, count, cx).await?;
+            let answers = try_lock(&keys, count, |asked, key| new_locks.push((places[asked].0, key.clone())), cx).await?;
             found.extend(places.iter().zip(&answers).filter(|(_, exists)| **exists == Some(true)).map(|(place, _)| *place));
             // The check of a busy parent will wait for it, and must not hold its other keys then.
             let busy: FxHashSet<_> = places.iter().zip(&answers).filter(|(_, exists)| exists.is_none()).map(|(place, _)| place).collect();
+            first_busy = busy.iter().map(|(at, _)| *at).fold(first_busy, usize::min);
             let absent =
                 places.iter().zip(keys).zip(&answers).filter(|((place, _), exists)| busy.contains(place) && **exists == Some(false));
             release_absent(absent.map(|((_, (_, key)), _)| key).collect(), cx).await;
+        }
+        // As in PostgreSQL, the statement holds no parent of a later foreign key while it waits. An earlier key may have the same parent.
+        new_locks.retain(|(at, key)| *at > first_busy && cx.txn.status().lock_strength(key).is_some());
+        if !new_locks.is_empty() {
+            cx.txn.row_locks().unlock(&new_locks.into_iter().map(|(_, key)| key).collect::<Vec<_>>()).await;
+            return Ok(());
         }
         for (at, _) in &parents {
             let Wanted { key, keys, .. } = &mut self.0[*at];
@@ -184,6 +192,10 @@ pub(crate) async fn check_many_early(cx: &mut ExecContext<'_>) -> Result<()> {
 /// The rows in other regions that the checks of `changes` will lock at the end of the statement, as far as one request can lock them.
 pub(crate) fn distant_parents(relation: &Arc<RelationDescriptor>, changes: &[Change<'_>], cx: &mut ExecContext<'_>) -> Result<Vec<Bytes>> {
     let (table, mut parents, mut rows) = (table_of(relation)?, Parents::default(), Vec::new());
+    // The lock of a parent that was deleted after the snapshot fails there, and a duplicate must be reported before that.
+    if cx.pace.isolation == Isolation::RepeatableRead {
+        return Ok(rows);
+    }
     for (old, new) in changes.iter().filter_map(|change| Some((change.old, change.new.as_deref()?))) {
         for index in changed_references(relation, table, old, new) {
             let key = &table.foreign_keys[index];
