@@ -119,6 +119,13 @@ pub(crate) trait Operator: Send {
     }
 }
 
+/// An input without rows, so that operators can derive their initial state. It allocates nothing.
+impl Default for Box<dyn Operator> {
+    fn default() -> Self {
+        Box::new(relational::basic::Empty)
+    }
+}
+
 /// An operator that yields rows or columns, whichever it has at the moment. What one who wants rows has not taken of a batch in columns is kept for him.
 #[async_trait]
 pub(crate) trait Columnar: Send {
@@ -399,10 +406,10 @@ fn open_operator(plan: &Plan, analyze: bool, single_rows: bool) -> Box<dyn Opera
         Node::RecursiveUnion { base, .. } => Box::new(cte::RecursiveUnion::new(open(base), analyze)),
         Node::WorkTable { .. } => Box::new(cte::WorkTable::default()),
         Node::LockRows { input, .. } => Box::new(lock_rows::LockRows::new(open(input))),
-        Node::Insert(insert) => Box::new(dml::insert::InsertOperator::new(open(&insert.source), insert)),
-        Node::Update(update) => Box::new(dml::update::UpdateOperator::new(open(&update.source), update)),
-        Node::Delete(delete) => Box::new(dml::delete::DeleteOperator::new(open(&delete.source), delete)),
-        Node::Merge(merge) => Box::new(dml::merge::MergeOperator::new(open(&merge.source))),
+        Node::Insert(insert) => dml::operator::open(open(&insert.source), dml::insert::InsertDriver::default()),
+        Node::Update(update) => dml::operator::open(open(&update.source), dml::update::UpdateDriver::new(update)),
+        Node::Delete(delete) => dml::operator::open(open(&delete.source), dml::delete::DeleteDriver::new(delete)),
+        Node::Merge(merge) => dml::operator::open(open(&merge.source), dml::merge::MergeDriver::default()),
     };
     let operator = setting_order::wrap(plan, fragment::wrap(plan, dml::page_writes::wrap(plan, operator)));
     let operator = if single_rows && !passes_single_rows { Box::new(row_by_row::RowByRow::new(operator)) } else { operator };

@@ -142,13 +142,13 @@ impl Sequences {
 }
 
 /// Whether RETURNING may use a sequence. Each row must then be computed and returned before the next one takes its numbers.
-pub(crate) fn is_used_in(returning: Option<&[Expr]>) -> bool {
+pub(crate) fn is_used_in<'e>(returning: impl IntoIterator<Item = &'e Expr>) -> bool {
     let mut uses = |expr: &Expr| match expr {
         Expr::ExecutorCall { function, .. } => matches!(function.0.name, "currval" | "lastval" | "nextval" | "setval"),
         Expr::Subquery { volatile, .. } => *volatile,
         _ => false,
     };
-    returning.into_iter().flatten().any(|expr| walk::any(expr, &mut uses))
+    returning.into_iter().any(|expr| walk::any(expr, &mut uses))
 }
 
 /// Calls an executor function: the sequence functions here, the others through the session's hook.

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use meridian_clock::thresholds::{self, Threshold};
 
 use super::context::ExecContext;
+use super::dml::reentry::target_of;
 use super::eval::{EvalCx, eval};
 use super::{walk, weight};
 use crate::functions::{FunctionBody, Volatility};
@@ -99,16 +100,11 @@ fn is_volatile_routine(function: FunctionRef, args: &[Expr]) -> bool {
 }
 
 /// Whether a node runs a volatile routine that is none of its expressions: a trigger, or a function in FROM.
-fn may_run_routine(node: &Node) -> bool {
-    let table = match node {
-        Node::FunctionScan { function, args, .. } => return is_volatile_routine(*function, args),
-        Node::Insert(insert) => &insert.table,
-        Node::Update(update) => &update.table,
-        Node::Delete(delete) => &delete.table,
-        Node::Merge(merge) => &merge.table,
-        _ => return false,
-    };
-    !table.triggers.list.is_empty()
+fn may_run_routine(plan: &Plan) -> bool {
+    match &plan.node {
+        Node::FunctionScan { function, args, .. } => is_volatile_routine(*function, args),
+        _ => target_of(plan).is_some_and(|(table, _)| !table.triggers.list.is_empty()),
+    }
 }
 
 /// Whether something in `plan` can be settled for a run.
@@ -126,7 +122,7 @@ pub(crate) fn can_settle(plan: &Plan) -> bool {
             depth = depth.max(of.depth);
             changes_settings |= walk::any(expr, &mut may_change_settings);
         });
-        changes_settings |= may_run_routine(&node.node);
+        changes_settings |= may_run_routine(node);
         false
     });
     found && !changes_settings && depth <= DEPTH_MAX && plan.depth() <= DEPTH_MAX

@@ -7,6 +7,7 @@ use crate::catalog::descriptor::{ColumnDescriptor, MARKER, Partitioned, Relation
 use crate::catalog::partition::{NOT_NULL, holder};
 use crate::deparse::column_text;
 use crate::error::{Result, RowValues, SqlError, SqlState};
+use crate::exec::batch::RowBatch;
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::eval::eval;
 use crate::exec::subquery::eval_suspending;
@@ -226,4 +227,13 @@ fn failing_row(relation: &RelationDescriptor, row: &[Datum], cx: &ExecContext<'_
         })
         .collect();
     RowValues::new(relation.id, format!("Failing row contains ({}).", fields.join(", ")))
+}
+
+/// What follows a batch of new or changed rows. They begin with the columns of the table.
+pub(super) async fn check_written(table: &RelationDescriptor, checks: &RowChecks, rows: &RowBatch, cx: &mut ExecContext<'_>) -> Result<()> {
+    crate::exec::fk::check_many_early(cx).await?;
+    for row in rows.rows().take(if has_view_checks(checks) { rows.len } else { 0 }) {
+        check_views(table, checks, &row[..table_of(table)?.columns.len()], cx).await?;
+    }
+    Ok(())
 }

@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use smallvec::SmallVec;
 
 use super::changed_keys::ChangedKeys;
 use super::effects::{Change, Driver, RowRules};
-use super::row_by_row::RowByRow;
+use super::operator::{BatchDriver, Source};
 use super::update::{may_repeat, not_yet_written};
 use super::writer::TableWriter;
 use crate::catalog::descriptor::RelationDescriptor;
@@ -16,30 +15,18 @@ use crate::exec::batch::RowBatch;
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::large_values::Unused;
 use crate::exec::relational::basic::mismatch;
-use crate::exec::scan::ScanOperator;
-use crate::exec::{Operator, subquery, walk};
-use crate::plan::expr::Expr;
 use crate::plan::node::{Delete, Node, Plan, RowChecks};
 use crate::types::Datum;
 
 /// State of a `Delete`.
-pub(crate) struct DeleteOperator {
-    source: Box<dyn Operator>,
-    by_row: RowByRow,
-    returning_suspends: bool,
+pub(crate) struct DeleteDriver {
     /// The rows deleted so far, where the source may give one twice.
     deleted: Option<ChangedKeys>,
 }
 
-impl DeleteOperator {
-    /// Over a source.
-    pub fn new(source: Box<dyn Operator>, delete: &Delete) -> Self {
-        DeleteOperator {
-            source,
-            by_row: RowByRow::default(),
-            returning_suspends: walk::any_suspends(delete.returning.iter().flatten()),
-            deleted: may_repeat(&delete.source).then(ChangedKeys::default),
-        }
+impl DeleteDriver {
+    pub fn new(delete: &Delete) -> Self {
+        DeleteDriver { deleted: may_repeat(&delete.source).then(ChangedKeys::default) }
     }
 }
 
@@ -65,41 +52,26 @@ pub(in crate::exec) async fn delete_rows(
     Ok(())
 }
 
-#[async_trait]
-impl Operator for DeleteOperator {
-    async fn next(&mut self, plan: &Plan, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
-        if cx.state.reentry.is_possible {
-            return self.by_row.next(&mut *self.source, plan, cx).await;
-        }
+impl BatchDriver for DeleteDriver {
+    async fn write_next(&mut self, source: &mut Source, plan: &Plan, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
         let Node::Delete(delete) = &plan.node else { return Err(mismatch()) };
         let (writer, unused) = &*delete.derived.get(|| Ok((TableWriter::new(&delete.table)?, Unused::of_delete(delete))))?;
         cx.state.written.large.unused = unused.clone().filter(|_| cx.state.writes_once && !writer.needs_deleted_values(cx));
-        let batch = self.source.next(&delete.source, cx).await;
+        let batch = source.operator.next(&delete.source, cx).await;
         cx.state.written.large.unused = None;
         let Some(mut batch) = batch? else { return Ok(None) };
         cx.cancel.go_on().await?;
-        let width = table_of(&delete.table)?.columns.len();
         if let Some(deleted) = &mut self.deleted {
             deleted.remove_changed(writer, &mut batch, true, cx).await?;
         }
-        if let Some(keep) = not_yet_written(writer, width, &batch, cx)? {
+        if let Some(keep) = not_yet_written(writer, &batch, cx)? {
             batch.retain(&keep);
         }
         delete_rows(delete, writer, &batch.rows().collect::<Vec<_>>(), cx).await?;
-        match &delete.returning {
-            None => Ok(Some(RowBatch::new(0))),
-            Some(exprs) => {
-                let exprs: Vec<&Expr> = exprs.iter().collect();
-                subquery::project(&exprs, self.returning_suspends, &batch, cx).await.map(Some)
-            }
-        }
+        Ok(Some(batch))
     }
 
-    fn exhausted(&self) -> bool {
-        !self.by_row.has_begun() && self.source.exhausted()
-    }
-
-    fn source_scan(&mut self) -> Option<&mut ScanOperator> {
-        self.source.source_scan()
+    fn holds_rows(&self) -> bool {
+        false
     }
 }

@@ -3,25 +3,24 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use meridian_clock::thresholds::BULK_LOAD_ROWS;
 
 use super::changed_keys::ChangedKeys;
-use super::checks::{ask_queries, check_views, has_view_checks, must_stay_in_partition};
+use super::checks::{ask_queries, check_written, must_stay_in_partition};
 use super::conflict::{Met, Upsert, affected_twice, searches_before_placing};
 use super::effects::{Change, Driver, RowRules};
+use super::operator::{BatchDriver, Source};
 use super::pipeline::LockedKeys;
-use super::row_by_row::RowByRow;
 use super::writer::TableWriter;
-use crate::error::{Result, SqlError};
+use crate::catalog::terms::ordinal_of;
+use crate::error::Result;
 use crate::exec::batch::{RowBatch, WIDE_BATCH_BYTES, bytes_of};
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::copy::BulkWriter;
+use crate::exec::fk;
 use crate::exec::relational::basic::mismatch;
 use crate::exec::relational::cte;
 use crate::exec::spill::RowStore;
-use crate::exec::{Operator, fk, sequence, subquery, walk};
-use crate::plan::expr::Expr;
 use crate::plan::node::{Insert, Node, Plan};
 use crate::types::Datum;
 
@@ -29,14 +28,8 @@ use crate::types::Datum;
 const READ_AHEAD_BYTES: usize = 4 * WIDE_BATCH_BYTES;
 
 /// State of an `Insert`.
-pub(crate) struct InsertOperator {
-    source: Box<dyn Operator>,
-    by_row: RowByRow,
-    state: Option<State>,
-    returning_suspends: bool,
-    /// RETURNING must see the sequences as each row left them.
-    row_by_row: bool,
-}
+#[derive(Default)]
+pub(crate) struct InsertDriver(Option<State>);
 
 struct State {
     writer: Arc<TableWriter>,
@@ -56,38 +49,26 @@ struct State {
     touched: ChangedKeys,
 }
 
-impl InsertOperator {
-    /// Over a source.
-    pub fn new(source: Box<dyn Operator>, insert: &Insert) -> Self {
-        let returning_suspends = walk::any_suspends(insert.returning.iter().flatten());
-        InsertOperator {
-            source,
-            by_row: RowByRow::default(),
-            state: None,
-            returning_suspends,
-            row_by_row: sequence::is_used_in(insert.returning.as_deref()),
-        }
-    }
+/// The next batch of the source, whose size does not depend on how many rows the client has asked for.
+async fn pull(source: &mut Source, insert: &Insert, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
+    let asked = std::mem::replace(&mut cx.pace.wanted, if source.has_single_rows { 1 } else { u64::MAX });
+    let batch = source.operator.next(&insert.source, cx).await;
+    cx.pace.wanted = asked;
+    batch
+}
 
-    /// The next batch of the source, whose size does not depend on how many rows the client has asked for.
-    async fn pull(&mut self, insert: &Insert, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
-        let asked = std::mem::replace(&mut cx.pace.wanted, if self.row_by_row { 1 } else { u64::MAX });
-        let batch = self.source.next(&insert.source, cx).await;
-        cx.pace.wanted = asked;
-        batch
-    }
-
-    async fn start(&mut self, insert: &Insert, cx: &mut ExecContext<'_>) -> Result<State> {
+impl State {
+    async fn start(source: &mut Source, insert: &Insert, cx: &mut ExecContext<'_>) -> Result<State> {
         let writer = insert.derived.get(|| TableWriter::new(&insert.table))?;
         begin(insert, &writer, cx).await?;
         let table = table_of(&insert.table)?;
         let ordinals = source_ordinals(insert)?;
         let (ahead, touched, driver) = (VecDeque::new(), ChangedKeys::default(), Driver::Batches);
         let mut state = State { writer, ordinals, ahead, source_done: false, drained: None, rest: None, driver, bulk: None, touched };
-        if insert.conflict.is_none() && !self.row_by_row {
+        if insert.conflict.is_none() && !source.has_single_rows {
             let (mut rows, mut bytes) = (0, 0);
             while !state.source_done && rows < BULK_LOAD_ROWS.get() && bytes < READ_AHEAD_BYTES {
-                match self.pull(insert, cx).await? {
+                match pull(source, insert, cx).await? {
                     None => state.source_done = true,
                     Some(batch) => {
                         (rows, bytes) = (rows + batch.len, bytes + bytes_of(&batch.datums));
@@ -107,7 +88,7 @@ impl InsertOperator {
         if insert.conflict.is_some() && fk::exclude::excludes(table) {
             // Rows are looked for among those that the statement has written: its source must not see them.
             let rows = state.drained.insert(Box::new(RowStore::new(insert.source.columns.len(), &cx.memory, &cx.spill)));
-            while let Some(batch) = self.pull(insert, cx).await? {
+            while let Some(batch) = pull(source, insert, cx).await? {
                 rows.push(batch)?;
             }
             rows.rewind()?;
@@ -115,41 +96,43 @@ impl InsertOperator {
         Ok(state)
     }
 
-    async fn next_source(&mut self, state: &mut State, insert: &Insert, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
-        if let Some((mut batch, count)) = state.rest.take() {
-            state.rest = batch.split_off(count).map(|rest| (rest, 2 * count));
+    async fn next_source(&mut self, source: &mut Source, insert: &Insert, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
+        if let Some((mut batch, count)) = self.rest.take() {
+            self.rest = batch.split_off(count).map(|rest| (rest, 2 * count));
             return Ok(Some(batch));
         }
-        if let Some(rows) = &mut state.drained {
+        if let Some(rows) = &mut self.drained {
             return rows.take_next();
         }
-        if let Some(batch) = state.ahead.pop_front() {
-            return Ok(Some(batch));
+        match self.ahead.pop_front() {
+            None if !self.source_done => pull(source, insert, cx).await,
+            batch => Ok(batch),
         }
-        if state.source_done {
-            return Ok(None);
+    }
+
+    /// Leaves the source rows after the first `done` to the next call.
+    fn keep_rest(&mut self, mut batch: RowBatch, done: usize) {
+        let Some(mut rest) = batch.split_off(done) else { return };
+        if let Some((later, _)) = &self.rest {
+            later.rows().for_each(|row| rest.push(row));
         }
-        self.pull(insert, cx).await
+        self.rest = Some((rest, done));
     }
 }
 
-#[async_trait]
-impl Operator for InsertOperator {
-    async fn next(&mut self, plan: &Plan, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
-        if cx.state.reentry.is_possible {
-            return self.by_row.next(&mut *self.source, plan, cx).await;
-        }
+impl BatchDriver for InsertDriver {
+    async fn write_next(&mut self, source: &mut Source, plan: &Plan, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
         let Node::Insert(insert) = &plan.node else { return Err(mismatch()) };
-        let mut state = match self.state.take() {
+        let mut state = match self.0.take() {
             Some(state) => state,
             None => {
                 if !cx.state.writes_once {
                     Box::pin(cte::finish_writers_read_by(plan, cx)).await?;
                 }
-                self.start(insert, cx).await?
+                State::start(source, insert, cx).await?
             }
         };
-        let Some(batch) = self.next_source(&mut state, insert, cx).await? else {
+        let Some(batch) = state.next_source(source, insert, cx).await? else {
             if let Some(bulk) = state.bulk {
                 bulk.finish(cx).await?;
             }
@@ -163,7 +146,7 @@ impl Operator for InsertOperator {
                 bulk.push(None, &mut row, cx).await?;
             }
             cx.state.affected += batch.len as u64;
-            self.state = Some(state);
+            self.0 = Some(state);
             return Ok(Some(RowBatch::new(0)));
         }
         let rules = RowRules::new(&state.writer, &insert.checks, state.driver);
@@ -180,21 +163,14 @@ impl Operator for InsertOperator {
                 written
             }
         };
-        fk::check_many_early(cx).await?;
-        if has_view_checks(&insert.checks) {
-            for at in 0..written.len {
-                check_views(&insert.table, &insert.checks, &written.row(at)[..state.writer.reader.width], cx).await?;
-            }
-        }
+        check_written(&insert.table, &insert.checks, &written, cx).await?;
         cx.state.affected += written.len as u64;
-        self.state = Some(state);
-        match &insert.returning {
-            None => Ok(Some(RowBatch::new(0))),
-            Some(exprs) => {
-                let exprs: Vec<&Expr> = exprs.iter().collect();
-                subquery::project(&exprs, self.returning_suspends, &written, cx).await.map(Some)
-            }
-        }
+        self.0 = Some(state);
+        Ok(Some(written))
+    }
+
+    fn holds_rows(&self) -> bool {
+        true
     }
 }
 
@@ -252,10 +228,7 @@ pub(super) fn append_replaced(insert: &Insert, row: &mut Vec<Datum>, old: Option
 
 /// The position of each source column in the table's row.
 pub(in crate::exec) fn source_ordinals(insert: &Insert) -> Result<Vec<usize>> {
-    let columns = &table_of(&insert.table)?.columns;
-    let position =
-        |id: &u32| columns.iter().position(|c| c.id == *id).ok_or_else(|| SqlError::internal("INSERT names a column that is gone"));
-    insert.columns.iter().map(position).collect()
+    insert.columns.iter().map(|id| ordinal_of(table_of(&insert.table)?, *id)).collect()
 }
 
 /// Full rows from source rows; columns that the statement does not name are null.
@@ -274,17 +247,6 @@ fn fill_row(row: &mut Vec<Datum>, width: usize, ordinals: &[usize], source: &[Da
     row.resize(width, Datum::Null);
     for (ordinal, datum) in ordinals.iter().zip(source) {
         row[*ordinal] = datum.clone();
-    }
-}
-
-impl State {
-    /// Leaves the source rows after the first `done` to the next call.
-    fn keep_rest(&mut self, mut batch: RowBatch, done: usize) {
-        let Some(mut rest) = batch.split_off(done) else { return };
-        if let Some((later, _)) = &self.rest {
-            later.rows().for_each(|row| rest.push(row));
-        }
-        self.rest = Some((rest, done));
     }
 }
 

@@ -3,59 +3,40 @@
 //! The source joins the data with the target without a lock. Rows that a clause changes are then locked, and must be as they were read: a change in
 //! between could decide otherwise about everything above, so the statement is run again.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use meridian_txn::api::{Columns, Get, Got, KvError, LockStrength, LockWait, Locking, RetryCause};
 
 use super::changed_keys::ChangedKeys;
 use super::checks::check_views;
 use super::effects::{Change, Driver, RowRules};
+use super::operator::{BatchDriver, Source};
 use super::pipeline::LockedKeys;
 use super::reentry::already_modified;
-use super::row_by_row::RowByRow;
 use super::sink::Sink;
 use super::writer::TableWriter;
 use crate::catalog::descriptor::TableDescriptor;
+use crate::catalog::terms::ordinal_of;
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::batch::{RowBatch, WIDE_BATCH_BYTES, bytes_of};
 use crate::exec::context::{ExecContext, table_of};
 use crate::exec::relational::basic::mismatch;
-use crate::exec::{Operator, cancel, fk, sequence, subquery, value, walk};
+use crate::exec::{cancel, fk, subquery, value};
 use crate::plan::expr::Expr;
 use crate::plan::node::{Merge, MergeAction, MergeClause, Node, Plan};
 use crate::plan::update_lock::{UpdatedBy, lock_strength};
 use crate::types::Datum;
 
 /// State of a `Merge`.
-pub(crate) struct MergeOperator {
-    source: Box<dyn Operator>,
-    by_row: RowByRow,
+#[derive(Default)]
+pub(crate) struct MergeDriver {
     /// Primary keys of target rows that have been changed: none may be a second time.
     changed: ChangedKeys,
-    /// Source rows that are taken one at a time.
-    waiting: VecDeque<RowBatch>,
     /// The rest of a batch whose new rows were wide, with the position of each row's clause.
     rest: Option<(RowBatch, Vec<Option<usize>>)>,
 }
 
-impl MergeOperator {
-    /// Over a source.
-    pub fn new(source: Box<dyn Operator>) -> Self {
-        MergeOperator { source, by_row: RowByRow::default(), changed: ChangedKeys::default(), waiting: VecDeque::new(), rest: None }
-    }
-
-    async fn next_source(&mut self, merge: &Merge, singly: bool, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
-        while self.waiting.is_empty() {
-            match self.source.next(&merge.source, cx).await? {
-                Some(batch) if singly => self.waiting.extend(batch.rows().map(RowBatch::of_row)),
-                whole => return Ok(whole),
-            }
-        }
-        Ok(self.waiting.pop_front())
-    }
-
+impl MergeDriver {
     /// Leaves the rows from `first` on to the next call.
     fn keep_rest(&mut self, merge: &Merge, batch: &RowBatch, chosen: &[Option<&MergeAction>], first: usize) {
         let position = |action: &MergeAction| merge.clauses.iter().position(|clause| std::ptr::eq(&clause.action, action));
@@ -166,9 +147,7 @@ pub(super) async fn fill(
 ) -> Result<()> {
     let mut results = subquery::SubqueryResults::default();
     for (column, expr) in values {
-        let ordinal = table.columns.iter().position(|c| c.id == *column);
-        let ordinal = ordinal.ok_or_else(|| SqlError::internal("a statement sets a column that is gone"))?;
-        row[ordinal] = results.eval(expr, source, cx).await?;
+        row[ordinal_of(table, *column)?] = results.eval(expr, source, cx).await?;
     }
     Ok(())
 }
@@ -212,19 +191,12 @@ async fn write(merge: &Merge, writer: &TableWriter, rows: &mut [Merged<'_>], cx:
     Ok(())
 }
 
-#[async_trait]
-impl Operator for MergeOperator {
-    async fn next(&mut self, plan: &Plan, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
+impl BatchDriver for MergeDriver {
+    async fn write_next(&mut self, source: &mut Source, plan: &Plan, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
         let Node::Merge(merge) = &plan.node else { return Err(mismatch()) };
-        let returning: Vec<&Expr> = MergeClause::returning(&merge.clauses).into_iter().flatten().map(|(_, expr)| expr).collect();
-        // RETURNING must see the sequences as each row left them.
-        let reads_sequences = returning.iter().any(|expr| sequence::is_used_in(Some(std::slice::from_ref(*expr))));
-        if cx.state.reentry.is_possible || super::row_writer::is_view(&merge.table) {
-            return self.by_row.next(&mut *self.source, plan, cx).await;
-        }
         let writer: Arc<TableWriter> = merge.derived.get(|| TableWriter::new(&merge.table))?;
         let (rest, clauses) = self.rest.take().unzip();
-        let batch = if rest.is_some() { rest } else { self.next_source(merge, reads_sequences, cx).await? };
+        let batch = if rest.is_some() { rest } else { source.next(&merge.source, cx).await? };
         let Some(batch) = batch else { return Ok(None) };
         cx.cancel.go_on().await?;
         fk::check_many_early(cx).await?;
@@ -245,16 +217,14 @@ impl Operator for MergeOperator {
         }
         write(merge, &writer, &mut rows, cx).await?;
         cx.state.affected += rows.len() as u64;
-        if returning.is_empty() {
-            return Ok(Some(RowBatch::new(0)));
-        }
         let mut returned = RowBatch::new(writer.reader.width + 3 + batch.width);
-        rows.into_iter().for_each(|(source, action, row)| returned.push_owned(returned_row(row, action, source)));
-        let suspends = walk::any_suspends(returning.iter().copied());
-        subquery::project(&returning, suspends, &returned, cx).await.map(Some)
+        if MergeClause::returning(&merge.clauses).is_some() {
+            rows.into_iter().for_each(|(source, action, row)| returned.push_owned(returned_row(row, action, source)));
+        }
+        Ok(Some(returned))
     }
 
-    fn exhausted(&self) -> bool {
-        !self.by_row.has_begun() && self.waiting.is_empty() && self.rest.is_none() && self.source.exhausted()
+    fn holds_rows(&self) -> bool {
+        self.rest.is_some()
     }
 }

@@ -1,6 +1,7 @@
 //! INSERT, UPDATE, DELETE, MERGE.
 //!
 //! ```text
+//!   operator       the choice of a driver, and RETURNING
 //!   drivers        insert, update, delete, merge, conflict    batches and point plans
 //!                  row_by_row, row_writer, loader             statements with triggers or volatile functions; COPY
 //!                  page_writes, page_changes                  large UPDATE and DELETE
@@ -32,6 +33,7 @@ mod key_locks;
 pub(super) mod key_owners;
 pub mod loader;
 pub mod merge;
+pub(super) mod operator;
 mod page_changes;
 pub(super) mod page_writes;
 pub(crate) mod pipeline;

@@ -183,7 +183,7 @@ pub(super) fn calls_volatile(plan: &Plan) -> bool {
 }
 
 /// The table that a node writes, and its events in the order of their BEFORE STATEMENT triggers.
-pub(super) fn target_of(node: &Plan) -> Option<(&std::sync::Arc<RelationDescriptor>, SmallVec<[TriggerEvent; 3]>)> {
+pub(in crate::exec) fn target_of(node: &Plan) -> Option<(&std::sync::Arc<RelationDescriptor>, SmallVec<[TriggerEvent; 3]>)> {
     use TriggerEvent::{Delete, Insert, Update};
     let (table, [inserts, updates, deletes]) = match &node.node {
         Node::Insert(insert) => (&insert.table, [true, insert.conflict.as_ref().is_some_and(|on| on.update.is_some()), false]),

@@ -16,6 +16,7 @@ use super::changed_keys::ChangedKeys;
 use super::conflict::{Met, Upsert, affected_twice};
 use super::effects::{Driver, RowRules};
 use super::insert::{append_replaced, full_rows, source_ordinals};
+use super::operator::Parts;
 use super::reentry::{calls_volatile, must_be_unchanged, target_of};
 use super::row_writer::{RowWriter, is_view};
 use super::writer::TableWriter;
@@ -30,15 +31,12 @@ use crate::exec::relational::basic::mismatch;
 use crate::exec::spill::RowStore;
 use crate::exec::{Operator, sequence, subquery, walk};
 use crate::plan::expr::Expr;
-use crate::plan::node::{Derived, Insert, Merge, MergeAction, MergeClause, Node, OnConflict, Plan, RowChecks};
+use crate::plan::node::{Insert, Merge, MergeAction, Node, OnConflict, Plan, RowChecks};
 use crate::plan::update_lock::UpdatedBy;
 use crate::types::Datum;
 
-/// The part of a writing operator that runs it in a re-entrant statement.
-#[derive(Default)]
-pub(super) struct RowByRow(Option<Box<Running>>);
-
-struct Running {
+/// The state of a writing operator in a re-entrant statement.
+pub(super) struct Running {
     writer: RowWriter,
     events: SmallVec<[TriggerEvent; 3]>,
     /// The rows of the source, if it was read completely.
@@ -61,53 +59,6 @@ struct Prepared {
     unused: OnceLock<Option<Arc<Unused>>>,
 }
 
-/// What all four nodes have.
-struct Parts<'p> {
-    source: &'p Plan,
-    returning: Option<Vec<&'p Expr>>,
-    derived: &'p Derived,
-}
-
-impl<'p> Parts<'p> {
-    fn of(plan: &'p Plan) -> Result<Self> {
-        let listed = |returning: &'p Option<Vec<Expr>>| returning.as_ref().map(|exprs| exprs.iter().collect());
-        Ok(match &plan.node {
-            Node::Insert(node) => Parts { source: &node.source, returning: listed(&node.returning), derived: &node.derived },
-            Node::Update(node) => Parts { source: &node.source, returning: listed(&node.returning), derived: &node.derived },
-            Node::Delete(node) => Parts { source: &node.source, returning: listed(&node.returning), derived: &node.derived },
-            Node::Merge(node) => Parts {
-                source: &node.source,
-                returning: MergeClause::returning(&node.clauses).map(|list| list.iter().map(|r| &r.1).collect()),
-                derived: &node.derived,
-            },
-            _ => return Err(mismatch()),
-        })
-    }
-}
-
-impl RowByRow {
-    /// Whether it runs the operator. Its statement triggers are due then, even if the source has no more rows.
-    pub fn has_begun(&self) -> bool {
-        self.0.is_some()
-    }
-
-    /// [`Operator::next`] of the node `plan`.
-    pub fn next<'a>(
-        &'a mut self,
-        source: &'a mut dyn Operator,
-        plan: &'a Plan,
-        cx: &'a mut ExecContext<'_>,
-    ) -> BoxFuture<'a, Result<Option<RowBatch>>> {
-        Box::pin(async move {
-            let running = match &mut self.0 {
-                Some(running) => running,
-                none => none.insert(Box::new(Running::start(source, plan, cx).await?)),
-            };
-            running.next(source, plan, cx).await
-        })
-    }
-}
-
 /// The ids of the columns that a node sets in rows that exist.
 fn assigned_columns(plan: &Plan) -> Vec<u32> {
     let ids = |assignments: &[(u32, Expr)]| assignments.iter().map(|(id, _)| *id).collect::<Vec<_>>();
@@ -125,7 +76,7 @@ fn assigned_columns(plan: &Plan) -> Vec<u32> {
 fn uses_sequences(source: &Plan) -> bool {
     walk::any_node(source, &mut |node| {
         let mut found = false;
-        walk::for_each_expr(node, &mut |expr| found |= sequence::is_used_in(Some(std::slice::from_ref(expr))));
+        walk::for_each_expr(node, &mut |expr| found |= sequence::is_used_in([expr]));
         found
     })
 }
@@ -148,6 +99,22 @@ fn target_lock(source: &Plan) -> Option<usize> {
 }
 
 impl Running {
+    /// [`Operator::next`] of the node `plan`. The first call fills `slot`.
+    pub fn next_of<'a>(
+        slot: &'a mut Option<Box<Self>>,
+        source: &'a mut dyn Operator,
+        plan: &'a Plan,
+        cx: &'a mut ExecContext<'_>,
+    ) -> BoxFuture<'a, Result<Option<RowBatch>>> {
+        Box::pin(async move {
+            let running = match slot {
+                Some(running) => running,
+                none => none.insert(Box::new(Running::start(source, plan, cx).await?)),
+            };
+            running.next(source, plan, cx).await
+        })
+    }
+
     async fn start(source: &mut dyn Operator, plan: &Plan, cx: &mut ExecContext<'_>) -> Result<Self> {
         let (parts, (relation, events)) = (Parts::of(plan)?, target_of(plan).ok_or_else(mismatch)?);
         let prepare = || Ok(Prepared { writer: Arc::new(TableWriter::new(relation)?), unused: OnceLock::new() });
@@ -163,7 +130,7 @@ impl Running {
         let sees_sequences = cx.state.reentry.calls_volatile
             || is_view(relation)
             || events.iter().any(|event| relation.triggers.may_change_rows(*event))
-            || parts.returning.iter().flatten().any(|expr| sequence::is_used_in(Some(std::slice::from_ref(*expr))));
+            || sequence::is_used_in(parts.returning.iter().copied());
         let interleaves =
             calls_volatile(parts.source) || cx.state.setting_order.is_interleaved || (sees_sequences && uses_sequences(parts.source));
         let index_expressions =
@@ -232,8 +199,8 @@ impl Running {
             return Ok(None);
         };
         let returning = Parts::of(plan)?.returning;
-        let suspends = walk::any_suspends(returning.iter().flatten().copied());
-        let mut returned = RowBatch::new(returning.as_ref().map_or(0, Vec::len));
+        let suspends = walk::any_suspends(returning.iter().copied());
+        let mut returned = RowBatch::new(returning.len());
         for at in 0..batch.len {
             if returned.is_wide() {
                 self.rest = batch.split_off(at);
@@ -242,8 +209,8 @@ impl Running {
             cx.cancel.go_on().await?;
             let Some(row) = self.write(plan, batch.row(at), cx).await? else { continue };
             cx.state.affected += 1;
-            if let Some(exprs) = &returning {
-                returned.push_owned(subquery::project(exprs, suspends, &RowBatch::of_row(&row), cx).await?.datums);
+            if !returning.is_empty() {
+                returned.push_owned(subquery::project(&returning, suspends, &RowBatch::of_row(&row), cx).await?.datums);
             }
         }
         Ok(Some(returned))

@@ -58,13 +58,10 @@ impl WrittenRows {
                 // The lock in the source counts as their place.
                 Node::Update(update) => written.push(update.table.id),
                 Node::Delete(delete) => written.push(delete.table.id),
-                Node::Insert(insert) => {
-                    written.push(insert.table.id);
-                    places.push(insert.table.id);
-                }
-                Node::Merge(merge) => {
-                    written.push(merge.table.id);
-                    places.push(merge.table.id);
+                Node::Insert(_) | Node::Merge(_) => {
+                    let table = super::reentry::target_of(plan).map(|(table, _)| table.id);
+                    written.extend(table);
+                    places.extend(table);
                 }
                 Node::Scan(scan) if scan.lock.is_some() => places.push(scan.table.id),
                 Node::LockRows { input, targets, below } if *below == ScanLocks::Never || !has_locking_scan(input) => {

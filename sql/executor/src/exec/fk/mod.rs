@@ -38,9 +38,9 @@ pub(crate) mod temporal;
 mod unchecked_keys;
 mod unique;
 
-use std::pin::Pin;
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use meridian_clock::thresholds::FOREIGN_KEY_BATCH;
 use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
@@ -254,7 +254,7 @@ pub async fn run_deferred(only_immediate: bool, cx: &mut ExecContext<'_>) -> Res
             cx.txn.begin_statement();
         }
         // Triggers may defer more checks and events.
-        let triggers: futures::future::BoxFuture<'_, Result<()>> = Box::pin(trigger::fire_deferred(!only_immediate, cx));
+        let triggers: BoxFuture<'_, Result<()>> = Box::pin(trigger::fire_deferred(!only_immediate, cx));
         triggers.await?;
         if only_immediate {
             break;
@@ -270,7 +270,7 @@ async fn run_deferred_checks(only_immediate: bool, cx: &mut ExecContext<'_>) -> 
     }
     cx.txn.begin_statement();
     // A child that vanished in the meantime needs no parent: what is checked is the state now.
-    let checks: futures::future::BoxFuture<'_, Result<()>> = Box::pin(make_logged(now, true, cx));
+    let checks: BoxFuture<'_, Result<()>> = Box::pin(make_logged(now, true, cx));
     checks.await?;
     finish_moves(cx).await
 }
@@ -280,7 +280,7 @@ async fn finish_moves(cx: &mut ExecContext<'_>) -> Result<()> {
     if cx.state.checks.is_empty() {
         return Ok(());
     }
-    let rest: futures::future::BoxFuture<'_, Result<()>> = Box::pin(trigger::finish_statement(cx));
+    let rest: BoxFuture<'_, Result<()>> = Box::pin(trigger::finish_statement(cx));
     rest.await
 }
 
@@ -428,8 +428,7 @@ fn note_child(
     if gives_region && region_key::is_with_parent(relation, row, cx)? || is_off && !gives_region {
         return Ok(());
     }
-    let value = |id: &u32| table.columns.iter().position(|c| c.id == *id).and_then(|at| row.get(at)).cloned().unwrap_or(Datum::Null);
-    let values: SmallVec<[Datum; 2]> = key.columns.iter().map(value).collect();
+    let values: SmallVec<[Datum; 2]> = key.columns.iter().map(|id| value_of(table, *id, row)).collect();
     let nulls = values.iter().filter(|v| matches!(v, Datum::Null)).count();
     if nulls > 0 {
         if key.match_full && !is_off && nulls < values.len() {
@@ -510,17 +509,18 @@ pub(crate) fn referencing(parent: &RelationDescriptor, cx: &ExecContext<'_>) -> 
 
 /// The columns of a row, by id.
 pub(crate) fn values_of(table: &TableDescriptor, columns: &[u32], row: &[Datum]) -> Vec<Datum> {
-    columns
-        .iter()
-        .map(|id| table.columns.iter().position(|c| c.id == *id).and_then(|at| row.get(at)).cloned().unwrap_or(Datum::Null))
-        .collect()
+    columns.iter().map(|id| value_of(table, *id, row)).collect()
+}
+
+fn value_of(table: &TableDescriptor, column: u32, row: &[Datum]) -> Datum {
+    table.columns.iter().zip(row).find(|(found, _)| found.id == column).map_or(Datum::Null, |(_, value)| value.clone())
 }
 
 /// Works off the notes of a statement.
 pub async fn finish_statement(cx: &mut ExecContext<'_>) -> Result<()> {
     // A check that moves rows to their parent's region leaves new notes.
     while !cx.state.checks.is_empty() {
-        let checks: futures::future::BoxFuture<'_, Result<()>> = Box::pin(finish_checks(cx));
+        let checks: BoxFuture<'_, Result<()>> = Box::pin(finish_checks(cx));
         checks.await?;
     }
     Ok(())
@@ -618,12 +618,7 @@ async fn run_spilled_checks(cx: &mut ExecContext<'_>) -> Result<()> {
 /// Makes checks. `deferred`: child rows may have gone since the check was noted, so a missing parent is an error only if a child still refers to it.
 ///
 /// The future says itself that it can move between threads: the compiler does not find out for that of a whole session, which has this in it.
-fn make_checks<'a>(
-    checks: Vec<Check>,
-    parents: Parents,
-    deferred: bool,
-    cx: &'a mut ExecContext<'_>,
-) -> Pin<Box<dyn Future<Output = Result<()>> + Send + 'a>> {
+fn make_checks<'a>(checks: Vec<Check>, parents: Parents, deferred: bool, cx: &'a mut ExecContext<'_>) -> BoxFuture<'a, Result<()>> {
     Box::pin(make_all_checks(checks, parents, deferred, cx))
 }
 

@@ -9,9 +9,10 @@ use meridian_clock::thresholds::{self, Threshold};
 
 use crate::error::Result;
 use crate::exec::Operator;
+use crate::exec::batch::RowBatch;
 use crate::exec::columns::keys::Keys;
 use crate::exec::columns::matches::{Building, Matches, Order, Probe, Wanted};
-use crate::exec::columns::{Batch, ColumnBatch, is_plain, operand};
+use crate::exec::columns::{Batch, ColumnBatch, Rest, is_plain, operand};
 use crate::exec::context::ExecContext;
 use crate::exec::memory::Reservation;
 use crate::exec::scan::bound::KEYS_MAX;
@@ -89,6 +90,22 @@ pub(crate) struct Read {
     pub batches: VecDeque<Batch>,
     /// These are all rows of the input.
     pub is_all: bool,
+}
+
+impl Read {
+    /// The next rows of the input: those that were read, and then those of its `operator`. `rest` keeps what is left of a batch in columns.
+    pub async fn next(
+        &mut self,
+        rest: &mut Rest,
+        operator: &mut dyn Operator,
+        plan: &Plan,
+        cx: &mut ExecContext<'_>,
+    ) -> Result<Option<RowBatch>> {
+        match rest.take().or_else(|| self.batches.pop_front().map(|batch| rest.unpack(batch))) {
+            None if !self.is_all => operator.next(plan, cx).await,
+            rows => Ok(rows),
+        }
+    }
 }
 
 impl ColumnJoin {

@@ -137,6 +137,7 @@ impl Exact {
 }
 
 /// State of a `Distinct`.
+#[derive(Default)]
 pub(crate) struct Distinct {
     input: Box<dyn Operator>,
     rest: Rest,
@@ -153,21 +154,9 @@ pub(crate) struct Distinct {
 impl Distinct {
     /// Over an input.
     pub fn new(input: Box<dyn Operator>) -> Self {
-        Distinct {
-            input,
-            rest: Rest::default(),
-            begun: false,
-            exact: None,
-            words: None,
-            set: None,
-            part: None,
-            pending: Vec::new(),
-            input_done: false,
-        }
+        Distinct { input, ..Distinct::default() }
     }
-}
 
-impl Distinct {
     /// The rows of a batch that may be new.
     fn unseen(&mut self, plan: &Plan, columns: ColumnBatch) -> RowBatch {
         if self.set.as_ref().is_some_and(|set| set.overflow.is_some()) {

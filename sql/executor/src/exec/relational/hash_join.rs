@@ -100,7 +100,9 @@ struct Probe {
 }
 
 /// Where left rows come from.
+#[derive(Default)]
 enum LeftSource {
+    #[default]
     Operator,
     Part(SpillReader),
 }
@@ -113,6 +115,7 @@ struct Parts {
 }
 
 /// State of a `HashJoin`.
+#[derive(Default)]
 pub(crate) struct HashJoin {
     left: Box<dyn Operator>,
     right: Box<dyn Operator>,
@@ -159,41 +162,13 @@ fn system_key(side: &Plan, keys: &[&Expr]) -> Option<(usize, usize)> {
 impl HashJoin {
     /// Over two inputs.
     pub fn new(left: Box<dyn Operator>, right: Box<dyn Operator>) -> Self {
-        HashJoin {
-            left,
-            right,
-            ahead: VecDeque::new(),
-            read: Read::default(),
-            rest: Rest::default(),
-            columns: None,
-            split: None,
-            table: None,
-            whole: None,
-            level: 0,
-            source: LeftSource::Operator,
-            probe: None,
-            parts: Vec::new(),
-            blocks: None,
-            unmatched: None,
-            started: false,
-        }
+        HashJoin { left, right, ..HashJoin::default() }
     }
 
     async fn next_left(&mut self, shape: &JoinSpec<'_>, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
         match self.ahead.pop_front() {
             Some(batch) => Ok(Some(batch.into_rows())),
             None => self.left.next(shape.left, cx).await,
-        }
-    }
-
-    async fn next_right(&mut self, shape: &JoinSpec<'_>, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
-        if let Some(rows) = self.rest.take() {
-            return Ok(Some(rows));
-        }
-        match self.read.batches.pop_front() {
-            Some(batch) => Ok(Some(self.rest.unpack(batch))),
-            None if self.read.is_all => Ok(None),
-            None => self.right.next(shape.right, cx).await,
         }
     }
 
@@ -241,7 +216,7 @@ impl HashJoin {
         let suspends = walk::any_suspends(shape.right_keys.iter().copied());
         let mut table = JoinTable::new(key_width, width, cx);
         let mut split: Option<Partitions> = None;
-        while let Some(batch) = self.next_right(shape, cx).await? {
+        while let Some(batch) = self.read.next(&mut self.rest, &mut *self.right, shape.right, cx).await? {
             cx.cancel.go_on().await?;
             let keys = subquery::project(&shape.right_keys, suspends, &batch, cx).await?;
             for (key, row) in keys.rows().zip(batch.rows()) {

@@ -20,6 +20,7 @@ use crate::plan::node::{JoinKind, Node, Plan, SortKey};
 use crate::types::Datum;
 
 /// One input, row by row, with its keys.
+#[derive(Default)]
 struct Cursor {
     operator: Box<dyn Operator>,
     /// What was read before.
@@ -33,32 +34,13 @@ struct Cursor {
 
 impl Cursor {
     fn new(operator: Box<dyn Operator>) -> Self {
-        Cursor {
-            operator,
-            ahead: Read::default(),
-            rest: Rest::default(),
-            rows: RowBatch::new(0),
-            keys: RowBatch::new(0),
-            at: 0,
-            done: false,
-        }
-    }
-
-    async fn next(&mut self, plan: &Plan, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
-        if !self.rest.is_empty() {
-            return Ok(self.rest.take());
-        }
-        match self.ahead.batches.pop_front() {
-            Some(batch) => Ok(Some(self.rest.unpack(batch))),
-            None if self.ahead.is_all => Ok(None),
-            None => self.operator.next(plan, cx).await,
-        }
+        Cursor { operator, ..Cursor::default() }
     }
 
     /// Sees that a row is at hand; answers whether there is one.
     async fn fill(&mut self, plan: &Plan, keys: &[SortKey], cx: &mut ExecContext<'_>) -> Result<bool> {
         while !self.done && self.at >= self.rows.len {
-            match self.next(plan, cx).await? {
+            match self.ahead.next(&mut self.rest, &mut *self.operator, plan, cx).await? {
                 None => self.done = true,
                 Some(batch) => {
                     let exprs: Vec<&Expr> = keys.iter().map(|k| &k.expr).collect();
@@ -81,6 +63,7 @@ impl Cursor {
 }
 
 /// State of a `MergeJoin`.
+#[derive(Default)]
 pub(crate) struct MergeJoin {
     left: Cursor,
     right: Cursor,
@@ -100,19 +83,7 @@ pub(crate) struct MergeJoin {
 impl MergeJoin {
     /// Over two sorted inputs.
     pub fn new(left: Box<dyn Operator>, right: Box<dyn Operator>) -> Self {
-        MergeJoin {
-            left: Cursor::new(left),
-            right: Cursor::new(right),
-            started: false,
-            columns: None,
-            rest: Rest::default(),
-            group_key: None,
-            group: RowBatch::new(0),
-            matched: Vec::new(),
-            candidate: 0,
-            left_matched: false,
-            reservation: None,
-        }
+        MergeJoin { left: Cursor::new(left), right: Cursor::new(right), ..MergeJoin::default() }
     }
 
     /// Gives up the rows held; for FULL the unmatched among them go out.

@@ -19,6 +19,7 @@ use crate::exec::{Operator, open_node, walk};
 use crate::plan::node::{JoinKind, Node, Plan};
 
 /// State of a `NestedLoop`.
+#[derive(Default)]
 pub(crate) struct NestedLoop {
     left: Box<dyn Operator>,
     analyze: bool,
@@ -50,25 +51,7 @@ pub(crate) struct NestedLoop {
 impl NestedLoop {
     /// Over a left side; the right side is opened when needed.
     pub fn new(left: Box<dyn Operator>, analyze: bool) -> Self {
-        NestedLoop {
-            left,
-            analyze,
-            rows: RowBatch::new(0),
-            row: 0,
-            matched: false,
-            batch: None,
-            running: None,
-            kept: None,
-            position: 0,
-            right_matched: Vec::new(),
-            base: 0,
-            left_done: false,
-            started: false,
-            columns: None,
-            ahead: Read::default(),
-            right: None,
-            rest: Rest::default(),
-        }
+        NestedLoop { left, analyze, ..NestedLoop::default() }
     }
 
     /// Reads the right side for a join in columns, if there are left rows at all.
@@ -91,28 +74,11 @@ impl NestedLoop {
         Ok(())
     }
 
-    async fn next_left(&mut self, left: &Plan, cx: &mut ExecContext<'_>) -> Result<Option<RowBatch>> {
-        if !self.rest.is_empty() {
-            return Ok(self.rest.take());
-        }
-        match self.ahead.batches.pop_front() {
-            Some(batch) => Ok(Some(self.rest.unpack(batch))),
-            None if self.ahead.is_all => Ok(None),
-            None => self.left.next(left, cx).await,
-        }
-    }
-
     async fn keep_right(&mut self, right: &Plan, cx: &mut ExecContext<'_>) -> Result<()> {
         let (mut operator, mut read) = self.right.take().unwrap_or_else(|| (open_node(right, self.analyze), Read::default()));
         let mut kept = BatchLog::new(right.columns.len(), &cx.memory, &cx.spill);
-        let mut rows = 0;
-        loop {
-            let batch = match read.batches.pop_front() {
-                Some(batch) => Some(batch.into_rows()),
-                None if read.is_all => None,
-                None => operator.next(right, cx).await?,
-            };
-            let Some(batch) = batch else { break };
+        let (mut rows, mut rest) = (0, Rest::default());
+        while let Some(batch) = read.next(&mut rest, &mut *operator, right, cx).await? {
             cx.cancel.go_on().await?;
             if !batch.is_empty() {
                 rows += batch.len;
@@ -188,7 +154,7 @@ impl NestedLoop {
                 continue;
             }
             if self.row >= self.rows.len {
-                match self.next_left(left, cx).await? {
+                match self.ahead.next(&mut self.rest, &mut *self.left, left, cx).await? {
                     Some(rows) => {
                         self.rows = rows;
                         self.row = 0;

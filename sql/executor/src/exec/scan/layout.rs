@@ -106,7 +106,7 @@ pub(crate) fn folded_key(text: Expr, locale: &str) -> Expr {
 }
 
 /// How entries of one index look.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct IndexLayout {
     /// Index id.
     pub(crate) id: u32,
@@ -306,23 +306,7 @@ impl IndexLayout {
 
     /// A layout of a primary index that can only build keys.
     pub(super) fn of_keys(prefix: Vec<u8>, keys: Vec<KeyPart>, buckets: Option<Buckets>, shards: Option<Shards>) -> Self {
-        let (suffix, values, suffix_values, terms, vectors) = Default::default();
-        IndexLayout {
-            id: 0,
-            primary: true,
-            unique: true,
-            nulls_equal: false,
-            computed: false,
-            prefix,
-            buckets,
-            shards,
-            keys,
-            suffix,
-            values,
-            suffix_values,
-            terms,
-            vectors,
-        }
+        IndexLayout { primary: true, unique: true, prefix, buckets, shards, keys, ..IndexLayout::default() }
     }
 
     /// The value of a row's entry.
